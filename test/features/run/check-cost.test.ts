@@ -183,6 +183,16 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
     expect(held.needsReview).toContainEqual(expect.objectContaining({ kind }));
   });
 
+  it('is held if tests of the previous check vanish, whatever generates them', async () => {
+    const units = (list: string) => `const KNOWN = [${list}];\nexport function units() {\n  return KNOWN;\n}\n`;
+    const generated = 'for (const unit of m.units()) test(`converts ${unit}`, () => {});';
+    const { check } = project({ ...add('a - b', units("'metre', 'mile'")), ...testFile('add', ZERO, generated) });
+    expect(await check(add('a + b', units("'metre', 'mile'")))).toMatchObject({ verdict: 'passed', ranBase: false });
+    const held = await check(add('a + b', units("'metre'")));
+    expect(held).toMatchObject({ verdict: 'held', ranBase: true });
+    expect(held.needsReview).toContainEqual(expect.objectContaining({ kind: 'removed-test' }));
+  });
+
   it('is rejected if a test fails only together with the others', async () => {
     const { check } = project({
       ...testFile('add', "test('uses it', () => m.add(1, 0));"),

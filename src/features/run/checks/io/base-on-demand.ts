@@ -7,6 +7,7 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
 import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
 import type { Checks, Measured, TreeOfRun } from './checker.ts';
+import { lacksKnownTests, rememberTests } from './known-tests.ts';
 import { narrowToTests } from './narrow-tests.ts';
 import { CheckRuns, runChecks } from './retry.ts';
 import { withRunnerCommand } from './runner-command.ts';
@@ -48,6 +49,7 @@ export async function baselineOnDemand(
       (!isNeeded &&
         earlier === null &&
         reportsTests(asTestCheck(spec, verdict), verdict) &&
+        !(await lacksKnownTests(checks.options.places, spec, verdict)) &&
         (await skipsAlike(checks, target, spec, verdict, start, io)));
     // A linter's findings do not vary between runs.
     const isSettled =
@@ -63,6 +65,7 @@ export async function baselineOnDemand(
     const verdict = known[index] ?? verdicts.get(spec.name);
     return verdict === undefined ? [] : { ...verdict, spec: asTestCheck(spec, verdict) };
   });
+  for (const verdict of all) await rememberTests(checks.options.places, verdict.spec, verdict);
   await checks.prune();
   return describeBaseline(checks, target, { verdicts: all, unstable, serial: false, notes }, io);
 }
