@@ -2684,6 +2684,8 @@ export interface components {
             readonly message: string;
             /** @description What shows that the landed work is complete */
             readonly completion: string;
+            /** @description The same as people read it, starting with the label */
+            readonly standing: string;
             /** @description What was measured about the held change, or else about the landed work */
             readonly evidence: readonly string[];
             readonly label: ("confirmed" | "verified" | "unverified") | null;
@@ -3823,6 +3825,8 @@ export interface components {
             readonly agents: readonly string[];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
+            /** @description Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says */
+            readonly reproduce?: boolean;
         };
         /**
          * RunLanding
@@ -3844,6 +3848,8 @@ export interface components {
             /** @description In millionths of a USD */
             readonly costMax: number;
             readonly costDayMax: number | null;
+            /** @description Whether to suggest a reproduction: true unless `skein.yaml` switches it off */
+            readonly reproduce: boolean;
         };
         /** RunPlan */
         readonly RunPlan: {
@@ -3868,7 +3874,7 @@ export interface components {
             readonly isDefaultLimit: boolean;
             /** @description Failed attempts after which a task is given up */
             readonly attemptsMax: number;
-            /** @description A separate attempt first writes failing tests for each task */
+            /** @description A separate attempt writes tests from each task */
             readonly reproduce: boolean;
             /** @description Attempts that compete for each task */
             readonly candidates: number;
@@ -4091,6 +4097,8 @@ export interface components {
             readonly agents: readonly string[];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
+            /** @description Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says */
+            readonly reproduce?: boolean;
             readonly plan: string;
         };
         /** StartedRun */

@@ -37,7 +37,9 @@ function countEarlierFixes() {
   const log = path.join(process.env.HOME, '.claude/fixes.log');
   const earlier = fs.readFileSync(log, 'utf8').split('\n');
   fs.appendFileSync(log, `${process.cwd()}\n`);
-  return earlier.filter((directory) => directory === process.cwd()).length;
+  // A candidate that starts beside another has its attempt's number in its directory. The first candidate is attempt 2.
+  const attempt = Number(/-candidate-(\d+)-/.exec(process.cwd())?.[1] ?? 2);
+  return attempt - 2 + earlier.filter((directory) => directory === process.cwd()).length;
 }
 
 function reproduce() {
@@ -46,6 +48,8 @@ function reproduce() {
     'whole dollars': "formatPrice(1000), '$10.00'",
     'a free item': "formatPrice(0), '$0.00'",
   });
+  const requirements = [{ text: 'prices have two decimals', tests: ['ten cents', 'whole dollars', 'a free item'] }];
+  write('skein-reproduction.json', JSON.stringify({ requirements }));
   return 'Wrote three tests.';
 }
 

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, constants, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import { viewFromRecords } from '../../src/features/run/projection.ts';
+import { viewFromRecords, withRunningLanes } from '../../src/features/run/projection.ts';
 import { readStore } from '../../src/runtime/embedded/store/reading.ts';
 import { scaled } from '../seeds.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
@@ -93,7 +93,7 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
           expect(tasks[0]!.metered?.tokens).toBe(answers * (ANSWER_TOKENS - unreported(name)));
         }, WAIT);
 
-      const flags = ['--agent', first, '--agent', second, '--reproduce', first, '--candidates', '3'];
+      const flags = ['--agent', first, '--agent', second, '--reproduce', first, '--candidates', '3', '--max-agents', '1'];
       await killAt(machine, ['run', 'tasks.md', ...flags], hangs(0, first));
       await killAt(machine, ['resume', '1'], hangs(3, second));
       execFileSync('mkfifo', ['-m', '644', pipe]);
@@ -151,6 +151,63 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
     },
   );
 
+  it(
+    'a reproduction and two candidates run at the same time, survive a kill, and continue within the budget',
+    { timeout: 900_000 },
+    async ({ expect }) => {
+      await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, homeFiles: HOME_FILES });
+      const { model } = machine;
+      const written = Promise.withResolvers<void>();
+      const searches: string[] = [];
+      model.script = (request) => {
+        const isResumed = request.prompts.length > 1;
+        if (isReproduction(request)) {
+          if (request.results.length > 0) written.resolve();
+          return inOrder(...(isResumed ? [] : [{ write: 'blank.test.js', content: REPRODUCTION }, { hang: true } as const]))(
+            request,
+          );
+        }
+        if (isResumed) {
+          searches.push(...request.results);
+          return inOrder(SEARCH)(request);
+        }
+        // The search waits until the tests are in their author's workspace.
+        const waitAndSearch = { run: 'until [ -e ~/go ]; do sleep 0.2; done; sh ~/search.sh' };
+        const content = request.api === 'openai' ? FIX : parser("  if (text === '') return 0;\n");
+        if (request.results.length === 1) searches.push(request.results[0]!);
+        return inOrder(waitAndSearch, { read: 'parse.js' }, { write: 'parse.js', content }, { hang: true })(request);
+      };
+      const allHang = async () => {
+        await written.promise;
+        writeFileSync(join(machine.home, 'go'), '');
+        await vi.waitFor(() => {
+          const { tasks } = viewFromRecords(readStore(join(machine.repository, '.skein/runs/1/store.db')).records)!;
+          const tokens = withRunningLanes(tasks[0]!).map(({ metered }) => metered?.tokens);
+          const byClaude = ANSWER_TOKENS - unreported('claude');
+          expect(tokens).toEqual([byClaude, 3 * byClaude, 3 * ANSWER_TOKENS]);
+        }, WAIT);
+      };
+      writeFileSync(
+        join(machine.repository, 'skein.yaml'),
+        'agents: { codex: { preset: codex, price: { input: 1, output: 10 } } }\n',
+      );
+      const flags = ['--agent', 'claude', '--agent', 'codex', '--reproduce', '--candidates', '2', '--evidence=quick'];
+      await killAt(machine, ['run', 'tasks.md', ...flags, '--max-agents=3', '--max-cost=3'], allHang);
+      const { code, summary, output } = await json(machine, 'resume', '1');
+      expect([code, summary.sandbox, summary.tasks[0].completion], output).toEqual([0, 'full', 'confirmed (best of 2)']);
+
+      // Each program started once, and once more to continue its session.
+      const starts = model.requests.filter(({ results }) => results.length === 0).map(({ prompts }) => prompts.length);
+      expect(starts).toEqual([1, 1, 1, 2, 2, 2]);
+      expect(new Set(searches.map(foundBy))).toEqual(new Set(['home/control']));
+      const charged = summary.used.reduce((sum, { tokens }) => sum + tokens, 0);
+      expect(charged).toBe(model.tokensServed - 4 * unreported('claude'));
+      expect(summary.cost.total).toBeLessThan(3e6);
+      expect((await machine.run(['git', 'show', 'skein/1:parse.js'])).stdout).toBe(FIX);
+      expect((await machine.run(['skein', 'verify'])).code).toBe(0);
+    },
+  );
+
   it.for(scaled(['codex', 'opencode'], ['claude', 'codex', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
     '%s corrects its reproduction in the same session, which it cannot find when it fixes the task',
     { timeout: 900_000 },
@@ -165,7 +222,16 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
         const passesAlready = `${tests(['digits', '7', 7])}// ${MARKER}\n`;
         return inOrder(write('blank.test.js', request.prompt.includes('not usable') ? REPRODUCTION : passesAlready))(request);
       };
-      const { code, summary, output } = await json(machine, 'run', 'tasks.md', '--agent', name, '--reproduce', '--evidence=off');
+      const { code, summary, output } = await json(
+        machine,
+        'run',
+        'tasks.md',
+        '--agent',
+        name,
+        '--reproduce',
+        '--evidence=off',
+        '--max-agents=1',
+      );
 
       expect([code, summary.sandbox], output).toEqual([0, 'full']);
       expect(summary.tasks[0].attempts.map(({ outcome }) => outcome)).toEqual(['refused', 'reproduced', 'landed']);

@@ -44,7 +44,7 @@ export function inOrder(...steps: readonly Step[]): Script {
 
 /** What every answer reports as used. */
 export const TOKENS = { input: 1000, output: 100 };
-const PROMPT_MARK = /Work in the current directory|Write a reproduction of the task below/;
+const PROMPT_MARK = /Work in the current directory|reproduction of the task below/;
 /** Valid as a title, and as the decision of Gemini's model router. */
 const SIDE_ANSWER = '{"complexity_reasoning":"simple","complexity_score":1,"reasoning":"simple","model_choice":"flash"}';
 

@@ -117,15 +117,24 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect([old.verified, old.confirmed, old.evidence]).toEqual([true, false, undefined]);
   });
 
+  it('keeps the label that 0.4.0 derived for an attempt', () => {
+    const weak = assessed({ ...WEAK, reproduction: PASSES });
+    const attempts = [candidate(1, { assessment: weak }), candidate(2, { assessment: { ...weak, label: 'confirmed' } })];
+    const [{ attempts: documents }] = summaryOf([{ ...chosen, attempts }]).tasks;
+    expect(documents.map(({ evidence }) => evidence.label)).toEqual(['verified', 'confirmed']);
+  });
+
   it('is summarised with its evidence, and only the candidate that broke a check counts as rejected', () => {
     const text = runReportLines(summaryOf([chosen, task('old', 'Old')]), style).join('\n');
     expect(text).toContain(`
-      confirmed (best of 3)
+      confirmed (best of 3); 0 of 1 requirement left to the reviewer
       reproduction: 4 tests failed before and pass now
       31 of 31 changed lines ran; 3 of 3 reverted hunks and 6 of 6 mutants were caught
       attempts 3 and 5 differ on: pads (passed by attempt 3)
 `);
-    expect(text).toContain('verified by npm test: parses\n      test strength not measured\n');
+    expect(text).toContain(
+      "verified by npm test: parses; the change's own author may have written the test\n      test strength not measured\n",
+    );
     expect(text).toMatch(/rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt landed\)/);
     expect(text).not.toContain('its tests pass already');
   });
@@ -155,7 +164,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain('\nSkein-Completion: confirmed (best of 3)\n');
     const { body } = pullRequestText(run([chosen]));
     expect(body).toContain(
-      '| confirmed (best of 3) |\n\n## Evidence\n\nparse:\n\n- reproduction: 4 tests failed before and pass now\n',
+      '| confirmed (best of 3); 0 of 1 requirement left to the reviewer |\n\n## Evidence\n\nparse:\n\n- reproduction: 4 tests failed before and pass now\n',
     );
     expect(body).not.toContain('its tests pass already');
     const verdict = { ...buildVerdict(run([chosen])), costUsd: 1 };
@@ -242,9 +251,9 @@ describe('live progress', () => {
   const vetting = at({ state: 'vetting', failures: 1, attempts: [...before, candidate(3, running)] });
   const assessing = at({ ...vetting.tasks[0], isAssessing: true });
   const waiting = at({ state: 'ready', attempts: [...before, candidate(3, { outcome: 'candidate' })] });
-  const assessment = assessed({ ...STRONG, hunks: trials(0, [{ path: 'a.js', from: 1, to: 2 }]) });
+  const assessment = assessed({ ...STRONG, reproduction: FAILS });
   const sentBack = at({ state: 'ready', attempts: [...before, candidate(3, { outcome: 'sent-back', assessment })] });
-  const reason = 'not confirmed: no test notices the change to a.js:1-2';
+  const reason = 'either the change or the reproduction is wrong; still failing: rounds <b>up';
 
   it('says what each attempt is for, and why one was sent back', () => {
     expect(frame(writing, T0, style)[1]).toMatch(/writing a reproduction +tester/);

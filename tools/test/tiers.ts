@@ -41,7 +41,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/{catalogue,change-check,check-cost,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-request-rewrites,pull-requests,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
   'test/features/run/checks/{activities,changes,cli-projects,dependencies,private-copies,strength}.test.ts',
-  'test/features/run/evidence/{candidates,reproduction}.test.ts',
+  'test/features/run/evidence/{candidates,reproduction,requirements}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',
   'test/features/run/routing/{added-tasks,machines}.test.ts',

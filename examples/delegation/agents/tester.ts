@@ -1,8 +1,8 @@
-/** The demo's second agent. It writes a reproduction of each bug before the fix, and the fixing agent cannot read it. */
+/** The demo's second agent. It writes a reproduction of each bug while the fix is being made, and the fixing agent cannot read it. */
 import { writeFileSync } from 'node:fs';
 import { addTest, task } from './edit.ts';
 
-/** Naming the command that runs only this test saves Skein from running the whole suite for each mutant. */
+/** Naming the command that runs only this test saves Skein from running the whole suite for it. */
 function reproduce(name: string, body: string): void {
   addTest(name, body);
   const command = `'${process.execPath.replaceAll("'", `'\\''`)}' --test test/${name}.test.js`;

@@ -17,7 +17,7 @@ export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 type AttemptUsage = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
-  Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
+  Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost' | 'lane'>>;
 /**
  * The fields needed from a task. A run may have a *reviewer*, an agent that reads each diff. The field `reviewer` is set while
  * this task's change awaits that review.
@@ -98,11 +98,13 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
       // An interrupted attempt does not show what a complete one costs.
       if (outcome !== 'interrupted') lowestCost = Math.min(lowestCost, cost);
     }
-    if (state !== 'preparing' && state !== 'working') continue;
-    // The task's last attempt is running, so its budget is still reserved.
-    const held = attempts.at(-1)!;
-    reservedByAll += held.budget ?? 0;
-    if (held.agent === agent) reservedByAgent += held.budget ?? 0;
+    // The budget of an attempt is reserved until its agent has ended. Only an early attempt has a state of its own.
+    for (const attempt of attempts) {
+      const progress = attempt === attempts.at(-1) ? state : attempt.lane?.state;
+      if (progress !== 'preparing' && progress !== 'working') continue;
+      reservedByAll += attempt.budget ?? 0;
+      if (attempt.agent === agent) reservedByAgent += attempt.budget ?? 0;
+    }
   }
   const agentLimit = agents.find(({ name }) => name === agent)?.cost ?? null;
   const limits = [

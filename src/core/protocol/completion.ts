@@ -1,4 +1,4 @@
-/** Describes how well a landed task's completion was verified. Commit messages, summaries and reports all use this wording. */
+/** Describes how well a landed task's completion was verified. JSON and commit messages have a fixed phrase, and people read a label. */
 
 const NAMES_MAX = 3;
 
@@ -17,6 +17,38 @@ export function completionText(
   const { total = 1 } = evidence?.candidates ?? {};
   const label = evidence?.label === 'confirmed' ? 'confirmed' : weakerLabel(verdicts, verifiedBy, newTests);
   return total > 1 ? `${label} (best of ${total})` : label;
+}
+
+interface Labelled {
+  readonly verifiedByAuthor?: boolean;
+  readonly reproduction?: { readonly status: string; readonly requirements?: readonly { readonly status: string }[] };
+}
+
+/**
+ * Turns a phrase of `completionText` into what people read, which starts with the label: for example "unproven: no regression" or
+ * "confirmed; 1 of 3 requirements left to the reviewer".
+ */
+export function labelText(completion: string, evidence?: Labelled): string {
+  if (completion === '') return '';
+  const label = completionLabel(completion);
+  const { verifiedByAuthor } = evidence ?? {};
+  const author = `the change's own author ${verifiedByAuthor === true ? 'wrote' : 'may have written'} the test`;
+  return [
+    label === 'unverified' ? `unproven: ${completion.replace('; completion not verified', '')}` : completion,
+    label === 'verified' && verifiedByAuthor !== false ? author : '',
+    requirementsLeftText(evidence),
+  ]
+    .filter((part) => part !== '')
+    .join('; ');
+}
+
+/** Says how many of the task's requirements no test covers. Empty without a reproduction; one without a list covers the task. */
+export function requirementsLeftText(evidence: Labelled | undefined): string {
+  const { status = 'missing', requirements } = evidence?.reproduction ?? {};
+  if (requirements === undefined && status === 'missing') return '';
+  const total = requirements?.length ?? 1;
+  const left = requirements?.filter((requirement) => requirement.status === 'left').length ?? 0;
+  return `${left} of ${total} ${total === 1 ? 'requirement' : 'requirements'} left to the reviewer`;
 }
 
 /** The label that a phrase of `completionText` states, for a stored result that has only the phrase. */

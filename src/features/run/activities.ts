@@ -20,10 +20,11 @@ import { discardActivity, landActivity } from './workspace/io/index.ts';
 import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './goals/io/index.ts';
 import { withTranscript } from './agents/io/transcript/recorder.ts';
 import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
+import { removeTree } from './workspace/io/repository/remove-tree.ts';
 import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
-import { agentNeeds } from './workspace/agent-needs.ts';
+import { agentNeeds, privateStateDirectory } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
 import { groupingLandedChecks } from './checks/landed-checks.ts';
@@ -33,7 +34,7 @@ import { mergingBaseline, resolutionTake } from './delivery/merge-activities.ts'
 import { regenerating } from './delivery/regenerated-compose.ts';
 import { runChecks } from './checks/run-checks.ts';
 import { assessActivity } from './verdict/assess-change.ts';
-import { withReproduction } from './verdict/reproduction/land-reproduction.ts';
+import { findingOmittedTests, withReproduction } from './verdict/reproduction/land-reproduction.ts';
 import { vetReproduction, withDraft } from './verdict/reproduction/take-reproduction.ts';
 import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
@@ -150,9 +151,13 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
     'work.compose': (payload, io) => compose(payload, confine(payload.task, payload.repository, io)),
-    'work.check': (payload, io) => groupingLandedChecks(check)(payload, confine(payload.task, payload.repository, io)),
+    'work.check': (payload, io) =>
+      findingOmittedTests(groupingLandedChecks(check))(payload, confine(payload.task, payload.repository, io)),
     'work.land': withChangeSummaries(landActivity()),
-    'work.discard': discardActivity({ places }),
+    'work.discard': async (payload, io) => {
+      if (payload.endsReproduction) await removeTree(privateStateDirectory(places, payload.run, payload.task));
+      return discardActivity({ places })(payload, io);
+    },
   };
   // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
   // whether agents are given git-ignored files of the user, which count as secrets too.

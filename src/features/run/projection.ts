@@ -5,7 +5,10 @@
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import * as work from '../../core/contracts/work.ts';
+import { withRunningLanes } from './core/lanes.ts';
 import type { RunCost, RunView } from './types.ts';
+
+export { attemptsInOrder, progressOf, runningLanes, withRunningLanes } from './core/lanes.ts';
 
 export class RunProjection {
   #run: work.RunRecord | null = null;
@@ -72,7 +75,7 @@ export function runningUsage({ run }: RunView, { state, metered, attempts }: wor
 /** The cost of a run as every view shows it, including its running agents. `spent` lacks the `unknownAttempts`. */
 export function runCost(view: RunView): RunCost {
   const { run, tasks } = view;
-  const running = tasks.flatMap((task) => runningUsage(view, task) ?? []);
+  const running = tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []);
   return {
     spent: running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent),
     ...([...Object.values(run.used ?? {}), ...running].some(({ isEstimate }) => isEstimate) && { isEstimate: true }),

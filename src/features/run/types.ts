@@ -304,7 +304,7 @@ export interface RunRequest {
    */
   readonly senior?: AgentChoice;
   /**
-   * Has a separate attempt write failing tests before each task is fixed, like `--reproduce`. `true` uses the agent that would do
+   * Has a separate attempt write failing tests from each task, without seeing its change, like `--reproduce`. `true` uses the agent that would do
    * the task. An agent that is not one of `agents` writes only reproductions. Default: false, unless `require` is `confirmed`.
    */
   readonly reproduce?: boolean | AgentChoice;
@@ -312,12 +312,11 @@ export interface RunRequest {
   readonly candidates?: number;
   /**
    * The label that a change needs to land. A weaker change is sent back once, and then held for review. `confirmed` needs a
-   * reproduction and full evidence. Default: `none`.
+   * reproduction. Default: `none`.
    */
   readonly require?: 'verified' | 'confirmed' | 'none';
   /**
-   * How much is measured of what the tests pin down in a change. Default: `quick`, or `full` with `reproduce`, `candidates` or
-   * `require`.
+   * How much is measured of what the tests pin down in a change. Default: `quick`, or `full` with `candidates`.
    */
   readonly evidence?: 'off' | 'quick' | 'full';
   /** What the sandbox grants beyond its defaults: hidden paths, git-ignored files and local services. */

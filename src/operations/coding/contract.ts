@@ -112,7 +112,7 @@ export interface CodingVerdict {
   /** The evidence that the landed work is complete, such as `confirmed` or `verified by test`. Empty if nothing has landed. */
   readonly completion: string;
   /**
-   * True if the landed work is confirmed: an independent reproduction passes, and the tests catch reverted hunks and mutants.
+   * True if the landed work is confirmed: an independent reproduction passes, and screening found no reason for a hold.
    * Absent in a verdict that an earlier release stored.
    */
   readonly confirmed?: boolean;

@@ -40,7 +40,7 @@ export interface CodingAgentOptions
   /** The maximum number of tasks that run at once. In a cluster, the limit applies to each node. Default: 4. */
   readonly concurrency?: number;
   /**
-   * Has a separate attempt write failing tests before each task is fixed: `true` for the task's own agent, or a value of
+   * Has a separate attempt write failing tests from each task, without seeing its change: `true` for the task's own agent, or a value of
    * `skein run --agent`. Like `candidates`, it spends from `maxCostUsd`. Default: what `skein.yaml` says, or else false.
    */
   readonly reproduce?: boolean | string;

@@ -9,7 +9,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { Spend, SpendDetails } from '../../features/flow/index.ts';
-import { configuredModel, type LandedDecisions, type RunView, spentBy } from '../../features/run/index.ts';
+import { configuredModel, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
@@ -151,7 +151,9 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
  * attempt that has not reported a cost yet is charged its agent's fixed price per attempt.
  */
 export function costSoFar(view: RunView): number {
-  const unreported = view.tasks.filter(({ state, metered }) => state === 'working' && metered?.cost == null);
+  const unreported = view.tasks
+    .flatMap(withRunningLanes)
+    .filter(({ state, metered }) => state === 'working' && metered?.cost == null);
   const attemptPrice = (agent: string): number => view.run.spec.agents.find(({ name }) => name === agent)?.attemptPrice ?? 0;
   return unreported.reduce((sum, { attempts }) => sum + attemptPrice(attempts.at(-1)!.agent), spentBy(view));
 }

@@ -85,7 +85,7 @@ export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   for (const [index, task] of tasks.entries())
     for (const attempt of task.attempts) {
       const { fence, agent, automatic, editedBy, outcome } = attempt;
-      if (outcome === 'running' && task.state !== 'working') continue;
+      if (outcome === 'running' && (attempt.lane ?? task).state !== 'working') continue;
       const who = automatic === true ? 'git' : editedBy === undefined ? agent : 'a person';
       const what = outcome === 'running' ? 'started' : formatOutcome(task, attempt);
       notes.set(`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${who}: ${what}`);

@@ -119,7 +119,7 @@ function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<Exp
 
 /** The decision record in the result of an agent. An agent that stated nothing adds no line. */
 function statedDecisions({ input }: JournalInput): string[] {
-  if (input.kind !== 'activity' || !input.key.startsWith('agent/') || input.outcome.status !== 'done') return [];
+  if (input.kind !== 'activity' || !/^agent[/#]/.test(input.key) || input.outcome.status !== 'done') return [];
   const { decisionRecord } = input.outcome.value as work.AgentResult;
   return decisionRecord?.status === 'none' ? [] : decisionLines(decisionRecord);
 }

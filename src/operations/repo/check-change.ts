@@ -37,8 +37,7 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
   const isSame = onDisk?.replaceAll('\r', '') === text?.replaceAll('\r', '');
   const notes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
 
-  const asked = toRunRequest(top, options, file);
-  const request: RunRequest = reproduction.length > 0 ? { ...asked, evidence: asked.evidence ?? 'full' } : asked;
+  const request = toRunRequest(top, options, file);
   const prepare: CheckJob['prepare'] = async () => {
     const { prepare: prepareRun } = await import('../../features/run/plan/prepare.ts');
     const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });

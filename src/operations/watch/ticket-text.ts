@@ -1,4 +1,5 @@
 /** What `skein watch` writes on tickets and pull requests. Named people are the accounts that may steer work. */
+import { labelText } from '../../core/protocol/completion.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { escapeMarkdown, evidenceMarkdown } from '../../features/run/verdict/evidence-display.ts';
 import { mentionName } from './commands.ts';
@@ -130,7 +131,7 @@ export function statusComment(
 ): string {
   const facts = [
     ...(pull === null ? [] : [`Pull request: ${pull.url}`]),
-    ...(verdict?.confirmed === true ? [`Evidence: ${verdict.completion}`] : []),
+    ...(verdict?.confirmed === true ? [`Evidence: ${labelText(verdict.completion, verdict.evidence)}`] : []),
     ...(verdict === null ? [] : [`Cost so far: ${verdict.costUsd.toFixed(2)} USD, as far as the agent reports it`]),
     ...(roundsWithoutCommit === 0 ? [] : [`Rounds without a new commit: ${roundsWithoutCommit}`]),
   ];

@@ -42,12 +42,11 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     openFleet: openFleet ?? (async (cwd, options) => (await import('../../operations/repo/open.ts')).openFleet(cwd, options)),
     packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
-    async ask(question) {
+    async ask(question, onClose = '') {
       if (!process.stdin.isTTY || !process.stderr.isTTY) return null;
       const { createInterface } = await import('node:readline/promises');
       const lines = createInterface({ input: process.stdin, output: process.stderr });
-      // Ctrl-C or Ctrl-D gives an empty answer, which means no.
-      const closed = new Promise<string>((resolve) => lines.on('close', () => resolve('')));
+      const closed = new Promise<string>((resolve) => lines.on('close', () => resolve(onClose)));
       try {
         return await Promise.race([lines.question(question), closed]);
       } finally {

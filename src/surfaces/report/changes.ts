@@ -124,7 +124,8 @@ function renderEvidence(task: Task): Markup {
 /** The other side of a change that fails its reproduction: the tests, and how they fail. */
 function renderReproduction(task: Task, data: ReportData, diffBudget: DiffBudget): Markup | null {
   if (!isHeldForReproduction(task)) return null;
-  const { author = 'an agent', detail = '' } = task.evidence?.reproduction ?? {};
+  const { author = 'an agent', status, detail: output = '' } = task.evidence?.reproduction ?? {};
+  const detail = status === 'fails' ? output : 'none since its author corrected it';
   const tests = data.reproductions?.get(task.id);
   const drawn = tests != null && 'patch' in tests ? markup`${readDiff(tests.patch).map(renderFile)}` : null;
   const size = Buffer.byteLength(String(drawn));

@@ -2,6 +2,7 @@
  * Follows the transcripts of a run's attempts, to show what each agent is doing now and what it last said. An attempt can have
  * two transcripts: that of the agent that does the task, and that of the agent that reviews its change.
  */
+import { withRunningLanes } from '../../features/run/projection.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../features/run/history/transcripts.ts';
@@ -32,10 +33,10 @@ const STEP_TYPES: ReadonlySet<string> = new Set(['message', 'tool-call', 'denial
 export class ActivityWatch {
   readonly #transcripts: RunTranscripts;
   /**
-   * The state of each task, by id. `record` is the task as of the last poll. `closedFence` is the number of its last attempt that
-   * has ended, and `trackers` read the transcripts of its current attempt.
+   * The state of each task, by id. `record` is the task as of the last poll. `trackers` read the transcripts of its attempts, by
+   * their numbers, and are null once an attempt has ended.
    */
-  readonly #tasks = new Map<string, { record: work.TaskRecord | null; closedFence: number; trackers: Tracker[] }>();
+  readonly #tasks = new Map<string, { record: work.TaskRecord | null; trackers: Map<number, Tracker[] | null> }>();
   #isFirst = true;
 
   constructor(repository: string, run: string) {
@@ -49,20 +50,19 @@ export class ActivityWatch {
     for (const task of tasks) {
       if (task.attempts.length === 0) continue;
       const { id } = task.spec;
-      const tracked = this.#tasks.get(id) ?? { record: null, closedFence: -1, trackers: [] };
+      const tracked = this.#tasks.get(id) ?? { record: null, trackers: new Map<number, Tracker[] | null>() };
       this.#tasks.set(id, tracked);
       // An unchanged task without a running agent cannot have new events.
-      if (tracked.record === task && !hasProcess(task)) continue;
+      if (tracked.record === task && !withRunningLanes(task).some(hasProcess)) continue;
       tracked.record = task;
       for (const { fence, outcome } of task.attempts) {
-        if (fence <= tracked.closedFence) continue;
+        const known = tracked.trackers.get(fence);
+        if (known === null) continue;
         // The first poll skips the transcripts of attempts that have already ended.
-        if (!this.#isFirst || outcome === 'running') {
-          if (tracked.trackers[0]?.activity.fence !== fence)
-            tracked.trackers = roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts));
-          for (const tracker of tracked.trackers) steps.push(tracker.read());
-        }
-        if (outcome !== 'running') [tracked.closedFence, tracked.trackers] = [fence, []];
+        const isRead = !this.#isFirst || outcome === 'running';
+        const trackers = isRead ? (known ?? roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts))) : [];
+        for (const tracker of trackers) steps.push(tracker.read());
+        tracked.trackers.set(fence, outcome === 'running' ? trackers : null);
       }
     }
     const newSteps = this.#isFirst ? [] : steps.flat();
@@ -74,7 +74,8 @@ export class ActivityWatch {
   forTask(task: work.TaskRecord): Activity | null {
     if (!hasProcess(task)) return null;
     // The reviewer's tracker comes last, so it takes over once it has events.
-    const activity = this.#tasks.get(task.spec.id)?.trackers.findLast(({ hasEvents }) => hasEvents)?.activity;
+    const trackers = this.#tasks.get(task.spec.id)?.trackers.get(task.attempts.at(-1)!.fence);
+    const activity = trackers?.findLast(({ hasEvents }) => hasEvents)?.activity;
     return activity === undefined || (activity.doing === null && activity.said === null) ? null : activity;
   }
 }

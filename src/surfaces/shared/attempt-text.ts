@@ -1,6 +1,6 @@
 /** Names and counts a task's attempts for people. Neither a reproduction nor a further candidate is a retry. */
 import type { work } from '../../core/contracts/index.ts';
-import { completionEvidence, shortfallReasons } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, shortfallReasons } from '../../features/run/verdict/evidence-display.ts';
 import { plural } from './terminal.ts';
 
 /** An attempt's record, which has `isCandidate`, or its JSON document, which has `candidate`. */
@@ -50,7 +50,9 @@ export function newlySentBack(
   return after.attempts.flatMap((attempt) => {
     if (attempt.outcome !== 'sent-back' || known.has(attempt.fence)) return [];
     if (attempt.assessment === undefined) return [{ fence: attempt.fence, reason: '' }];
-    const [reason] = shortfallReasons(run.spec.evidence?.require, completionEvidence(attempt, attempt.assessment));
+    const evidence = assessedEvidence(attempt);
+    const verifiedBy = evidence?.label === 'unverified' ? [] : (attempt.assessment.verifiedBy ?? []);
+    const [reason] = shortfallReasons(run.spec.evidence?.require, { verifiedBy, ...(evidence && { evidence }) });
     return [{ fence: attempt.fence, reason: reason?.detail ?? '' }];
   });
 }

@@ -1,6 +1,6 @@
 /** Turns a change's evidence into marks for its diff: the lines that no test ran, and the faults that no test noticed. */
 import type { work } from '../../core/contracts/index.ts';
-import { completionEvidence } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence } from '../../features/run/verdict/evidence-display.ts';
 
 /** Each kind has a symbol, so that colour is never the only cue. A line with several marks shows the first kind's symbol. */
 export const MARK_KINDS = {
@@ -44,7 +44,7 @@ export function attemptMarks(
   task: work.TaskRecord,
   attempt: work.AttemptRecord,
 ): { readonly marks: DiffMark[]; readonly unmarked: string[] } {
-  const own = completionEvidence(attempt, attempt.assessment).evidence;
+  const own = assessedEvidence(attempt);
   if (own !== undefined || attempt.outcome !== task.state) return { marks: diffMarks(own), unmarked: [] };
   const since = Math.min(...task.attempts.filter(({ base }) => base === attempt.base).map(({ startedAt }) => startedAt));
   const landedMeanwhile = tasks

@@ -9,6 +9,19 @@ const Text = Type.String();
 const Count = Type.Integer({ minimum: 0 });
 const LineRange = Type.Object({ path: Text, from: Count, to: Count }, closed);
 
+const RequirementResult = Type.Object(
+  {
+    text: Text,
+    status: described(
+      '`shown`: a test of it fails without the change, and all pass with it. `left`: the reviewer must judge it, as `why` says.',
+      Type.Enum(['shown', 'failing', 'left']),
+    ),
+    tests: described('The number of its tests that pass, or that fail if it is `failing`.', Count),
+    why: Type.Optional(Text),
+  },
+  closed,
+);
+
 const trials = <T extends TSchema>(survivor: T) =>
   Type.Object(
     {
@@ -24,8 +37,12 @@ const trials = <T extends TSchema>(survivor: T) =>
 export const EvidenceJson = Type.Object(
   {
     label: described(
-      '`confirmed`: an independent reproduction passes, and the tests catch reverted hunks and mutants. `verified`: a test fails without the change and passes with it. `unverified`: neither.',
+      '`confirmed`: an independent reproduction passes, and screening found no reason for a hold. `verified`: a test fails without the change and passes with it. `unverified`, shown as "unproven": neither.',
       Type.Enum(['confirmed', 'verified', 'unverified']),
+    ),
+    verifiedByAuthor: described(
+      'For a verified change: true if it brings the tests that verify it. Absent if 0.4.0 checked it.',
+      Type.Optional(Type.Boolean()),
     ),
     reproduction: described(
       'The result of tests whose author never saw the change. Absent if none were asked for.',
@@ -42,6 +59,18 @@ export const EvidenceJson = Type.Object(
             detail: described(
               "For `fails`, the end of the tests' output. For `missing`, the reason. For `passes`, why the tests could not be added to the change, if so.",
               Text,
+            ),
+            requirements: described(
+              "What the task asks for, as the tests' author lists it. Without a list, the one item is `the task`.",
+              Type.Optional(Type.Array(RequirementResult)),
+            ),
+            correction: described(
+              'What the author changed after seeing the tests fail with a change. Any of the `concerns` holds the change.',
+              Type.Optional(Type.Object({ diff: Text, concerns: Type.Array(Text) }, closed)),
+            ),
+            notRunByChecks: described(
+              'The files that were added to the change, if no check reports their tests.',
+              Type.Optional(Type.Array(Text)),
             ),
           },
           closed,

@@ -72,6 +72,10 @@ const Attempt = Type.Object(
       'Present if the attempt wrote a reproduction instead of a change.',
       Type.Optional(Type.Literal('reproduction')),
     ),
+    correction: described(
+      "Present if the reproduction's author was shown how it fails with a change, and could correct it.",
+      Type.Optional(Type.Boolean()),
+    ),
     candidate: described('Present if the attempt is one of several candidates for its task.', Type.Optional(Type.Literal(true))),
     route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
     automatic: described('True if git made this merge. No agent ran.', Type.Optional(Type.Boolean())),
@@ -181,7 +185,7 @@ const Task = Type.Object(
     ),
     verifiedBy: Type.Optional(Type.Array(Text)),
     confirmed: described(
-      'For a landed task: true if it is verified, an independent reproduction passes, and the tests catch reverted hunks and mutants.',
+      'For a landed task: true if an independent reproduction passes, and screening found no reason for a hold.',
       Type.Optional(Type.Boolean()),
     ),
     evidence: described(
@@ -465,7 +469,10 @@ export const RunEvent = Type.Union(
       task: Text,
       state: Text,
       detail: Text,
-      step: described('`writing a reproduction`, `trying the reproduction` or `gathering evidence`.', Type.Optional(Text)),
+      step: described(
+        '`writing a reproduction`, `reviewing the reproduction`, `trying the reproduction` or `gathering evidence`.',
+        Type.Optional(Text),
+      ),
     }),
     event('attempt-started', {
       task: Text,
@@ -686,7 +693,7 @@ export const CheckDocument = Type.Object(
       Type.Enum(['passed', 'held', 'rejected', 'empty']),
     ),
     label: described(
-      '`unverified` means no regression. Null if the change is rejected or empty, or could not be tested.',
+      '`unverified` is shown as "unproven". Null if the change is rejected or empty, or could not be tested.',
       orNull(Type.Enum(['confirmed', 'verified', 'unverified'])),
     ),
     base: described(

@@ -1,5 +1,6 @@
 /** Phrases about a run summary that the terminal and the HTML report share. */
 import type { work } from '../../core/contracts/index.ts';
+import { labelText } from '../../core/protocol/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money, plural } from './terminal.ts';
@@ -51,8 +52,10 @@ export function awaitsPerson(reason: string): boolean {
   return reason === 'review' || reason === 'input';
 }
 
-/** The `outcome` of an attempt in prose. `role` is the attempt's. */
-export function outcomeText(outcome: string, role?: string): string {
+/** The `outcome` of an attempt in prose. `role` and `isCorrection` are the attempt's. */
+export function outcomeText(outcome: string, role?: string, isCorrection = false): string {
+  if (isCorrection && outcome === 'reproduced') return 'corrected the reproduction';
+  if (isCorrection && outcome === 'nothing') return 'kept the reproduction';
   if (role === 'reproduction' && outcome === 'refused') return 'not usable';
   if (role === 'reproduction' && outcome === 'nothing') return 'no tests';
   return OUTCOMES[outcome] ?? outcome;
@@ -91,7 +94,8 @@ export function unfinishedText(summary: RunSummary): string {
  * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons why it needed review. Either a
  * person approved them (`approvedBy`), or the run's settings allowed them in advance.
  */
-export function landedStatusText({ completion = '', accepted = [], approvedBy }: Task): string {
+export function landedStatusText({ completion: phrase = '', evidence, accepted = [], approvedBy }: Task): string {
+  const completion = labelText(phrase, evidence);
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
   return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
@@ -102,8 +106,7 @@ export function taskEvidenceLines(task: Task, detail?: EvidenceDetail): string[]
   const { state, evidence, merge } = task;
   if (evidence !== undefined) {
     // The reason for the hold already names the reproduction's failing tests.
-    const { reproduction: _, ...others } = evidence;
-    return evidenceLines(detail === 'brief' && isHeldForReproduction(task) ? others : evidence, detail);
+    return evidenceLines(evidence, detail, detail !== 'brief' || !isHeldForReproduction(task));
   }
   return state === 'landed' && merge === undefined ? [NOT_MEASURED] : [];
 }
@@ -144,5 +147,6 @@ export function stateText(task: work.TaskRecord): string {
 export function evidenceStepText({ state, isAssessing, attempts }: work.TaskRecord): string {
   if (state === 'vetting' && isAssessing === true) return 'gathering evidence';
   if (attempts.at(-1)?.role !== 'reproduction') return '';
+  if (state === 'working' && attempts.at(-1)!.isCorrection === true) return 'reviewing the reproduction';
   return state === 'working' ? 'writing a reproduction' : state === 'vetting' ? 'trying the reproduction' : '';
 }

@@ -13,8 +13,8 @@ import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import type { RunCost } from '../../features/run/index.ts';
-import { runCost } from '../../features/run/projection.ts';
-import { completionEvidence } from '../../features/run/verdict/evidence-display.ts';
+import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
+import { assessedEvidence } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
@@ -97,10 +97,17 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
     ...optionalList('remembered', view.memory?.remembered),
-    notes: [...context.notes, ...(view.memory?.notes ?? [])],
+    notes: [...context.notes, ...(view.memory?.notes ?? []), ...reproductionHint(view)],
     report: context.report ?? null,
     exit: halt === undefined ? exitStatus(view, context) : { code: 3, why: formatHalt(halt) },
   };
+}
+
+function reproductionHint({ run, tasks }: RunView): string[] {
+  const hasResult = tasks.some(({ spec, state }) => spec.given && (state === 'landed' || state === 'held'));
+  return hasResult && run.spec.evidence?.reproduce === undefined
+    ? ['--reproduce would test each requirement independently, for one more attempt per task']
+    : [];
 }
 
 /**
@@ -413,9 +420,9 @@ function costFields({ unknownAttempts, ...known }: RunCost): Omit<RunSummary['co
 }
 
 /** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts, and then what the agent has reported. */
-export function attemptCost({ state, metered, attempts }: work.TaskRecord, attempt: work.AttemptRecord): number | null {
-  const { cost, endedAt } = attempt;
-  if (state === 'working' && attempt === attempts.at(-1)) return cost ?? metered?.cost ?? null;
+export function attemptCost(task: work.TaskRecord, { fence, cost, endedAt }: work.AttemptRecord): number | null {
+  const { state, metered } = progressOf(task, fence) ?? {};
+  if (state === 'working') return cost ?? metered?.cost ?? null;
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
 
@@ -438,10 +445,11 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
     agent: spec.agent,
     commit: task.commit,
     conflicts: task.conflicts,
-    attempts: task.attempts.map((attempt) => ({
+    attempts: attemptsInOrder(task).map((attempt) => ({
       fence: attempt.fence,
       agent: attempt.agent,
       ...(attempt.role === undefined ? {} : { role: attempt.role }),
+      ...(attempt.isCorrection === true ? { correction: true } : {}),
       ...(attempt.isCandidate === true ? { candidate: true } : {}),
       ...(attempt.route === undefined ? {} : { route: attempt.route }),
       ...(attempt.machine === undefined ? {} : { machine: attempt.machine }),
@@ -453,7 +461,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
       endedAt: attempt.endedAt === null ? null : iso(attempt.endedAt),
       durationMs: attempt.durationMs,
       cost: attemptCost(task, attempt) ?? 'unknown',
-      ...estimateFlag([attempt, task.state === 'working' && attempt === task.attempts.at(-1) ? task.metered : null]),
+      ...estimateFlag([attempt, progressOf(task, attempt.fence)?.state === 'working' ? (attempt.lane ?? task).metered : null]),
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
@@ -465,7 +473,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
         attempt.vet === null
           ? null
           : { closed: [...attempt.vet.closed], more: attempt.vet.more, testFiles: attempt.vet.testFiles },
-      ...optionalEvidence(completionEvidence(attempt, attempt.assessment).evidence),
+      ...optionalEvidence(assessedEvidence(attempt)),
       filesTotal: attempt.filesTotal,
       files: attempt.files.map(({ path, status, added, removed, binary }) => ({ path, status, added, removed, binary })),
     })),

@@ -31,8 +31,8 @@ export interface Surface {
   /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
   now(): number;
-  /** Prompts for one line of input. Resolves with null if there is no interactive terminal. */
-  ask(question: string): Promise<string | null>;
+  /** Prompts for one line of input. Resolves with null if there is no interactive terminal, and with `onClose` (default: '') after Ctrl-C or Ctrl-D. */
+  ask(question: string, onClose?: string): Promise<string | null>;
   /** Calls `tick` repeatedly. Like `onSignal`, it returns a function that cancels the calls. */
   every(ms: number, tick: () => void): () => void;
   onSignal(listener: (signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP') => void): () => void;

@@ -1,6 +1,6 @@
 /** The label of a change and its unchecked lines, from the same records as a run's summary. */
 import type { work } from '../../core/contracts/index.ts';
-import { completionEvidence, evidenceLabel, evidenceLines, uncheckedLines } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, evidenceLabel, evidenceLines, uncheckedLines } from '../../features/run/verdict/evidence-display.ts';
 
 export interface Labelled {
   /** Null if there is no change that has passed the checks. */
@@ -43,5 +43,5 @@ export function attemptEvidenceLines(task: work.TaskRecord, attempt: work.Attemp
  */
 function attemptEvidence(task: work.TaskRecord, attempt: work.AttemptRecord): work.Evidence | undefined {
   if (attempt.outcome === task.state) return task.evidence;
-  return attempt.outcome === 'refused' ? undefined : completionEvidence(attempt, attempt.assessment).evidence;
+  return attempt.outcome === 'refused' ? undefined : assessedEvidence(attempt);
 }

@@ -240,7 +240,6 @@ describe('what is compared', { timeout: 300_000 }, () => {
     ['-- --output=x', '"--output=x" is not a branch or commit'],
     ['main..main --base main', 'already names a base'],
     ['--require best', '"best" is not a label'],
-    ['--require confirmed --evidence quick', 'needs full evidence'],
     ['--allow all', '"all" is not a kind of change'],
     ['--reproduction missing.js', 'is not a file of the working tree'],
     ['--reproduction test', 'is not a regular file'],

@@ -40,22 +40,28 @@ async function prepare(args, yaml = '', overrides = {}) {
   return request.ok ? runs.prepare({ ...request.value, ...overrides }) : request;
 }
 const specOf = async (args, yaml = '') => unwrap(await prepare(args, yaml)).spec;
-const OWN = { agent: null, reserved: false };
+const OWN = { agent: null, reserved: false, corrects: true };
 const names = (agents) => agents.map(({ name }) => name);
 
 describe('the settings for evidence', () => {
   it.each([
     [[], '', undefined],
-    [['--reproduce'], '', { depth: 'full', reproduce: OWN }],
+    [['--reproduce'], '', { depth: 'quick', reproduce: OWN }],
     [['--reproduce', '--candidates', '3'], '', { depth: 'full', reproduce: OWN, candidates: 3 }],
-    [['--reproduce', 'sh fix.sh'], '', { depth: 'full', reproduce: { agent: 'sh', reserved: false } }],
-    [['--reproduce=sh other.sh'], '', { depth: 'full', reproduce: { agent: 'sh-2', reserved: true } }],
-    [['--require', 'confirmed'], '', { depth: 'full', reproduce: OWN, require: 'confirmed' }],
+    [['--reproduce', 'sh fix.sh'], '', { depth: 'quick', reproduce: { agent: 'sh', reserved: false, corrects: true } }],
+    [['--reproduce=sh other.sh'], '', { depth: 'quick', reproduce: { agent: 'sh-2', reserved: true, corrects: true } }],
+    [['--require', 'confirmed'], '', { depth: 'quick', reproduce: OWN, require: 'confirmed' }],
     [['--require', 'verified', '--evidence', 'quick'], '', { depth: 'quick', require: 'verified' }],
+    [['--no-reproduce'], 'reproduce: true', undefined],
+    [['--require', 'confirmed', '--evidence', 'off'], '', { depth: 'off', reproduce: OWN, require: 'confirmed' }],
     [[], 'evidence: false', { depth: 'off' }],
     [[], 'evidence: off\nreproduce: no', { depth: 'off' }],
-    [[], 'reproduce: yes', { depth: 'full', reproduce: OWN }],
-    [[], 'reproduce: qa\nagents: { qa: { command: sh qa.sh } }', { depth: 'full', reproduce: { agent: 'qa', reserved: true } }],
+    [[], 'reproduce: yes', { depth: 'quick', reproduce: OWN }],
+    [
+      [],
+      'reproduce: qa\nagents: { qa: { command: sh qa.sh } }',
+      { depth: 'quick', reproduce: { agent: 'qa', reserved: true, corrects: true } },
+    ],
     [['--candidates', '4'], 'candidates: 2', { depth: 'full', candidates: 4 }],
     [
       ['--reproduce', 'off', '--candidates=1', '--require=none', '--evidence=quick'],
@@ -74,7 +80,7 @@ describe('the settings for evidence', () => {
     [['--evidence', 'some'], '', '"some" is not a level of evidence'],
     [['--require', 'confirmed', '--reproduce=false'], '', 'needs a reproduction'],
     [['--require', 'confirmed'], 'reproduce: false', 'needs a reproduction'],
-    [['--evidence', 'quick'], 'require: confirmed', 'needs full evidence, but evidence is quick'],
+    [['--reproduce', '--no-reproduce'], '', 'contradict each other'],
     ...['tasks.md', 'typo.md', 'TODO', 'specs'].map((word) => [
       ['--reproduce', word],
       '',
@@ -142,9 +148,9 @@ describe('an agent that is reserved for reproductions', () => {
   it('is distinct from the senior agent, unless both are the same', async () => {
     const distinct = await specOf([...RESERVED, '--senior', 'sh senior.sh']);
     expect(distinct.routing.senior).toEqual({ agent: 'sh-2', reserved: true });
-    expect(distinct.evidence.reproduce).toEqual({ agent: 'sh-3', reserved: true });
+    expect(distinct.evidence.reproduce).toEqual({ agent: 'sh-3', reserved: true, corrects: true });
     const same = await specOf([...RESERVED, '--senior', 'sh reproduce.sh']);
-    expect(same.evidence.reproduce).toEqual({ agent: 'sh-2', reserved: false });
+    expect(same.evidence.reproduce).toEqual({ agent: 'sh-2', reserved: false, corrects: true });
     expect(names(regularAgents(same))).toEqual(['sh']);
   });
 
@@ -166,10 +172,10 @@ describe('an agent that is reserved for reproductions', () => {
 describe('the plan', () => {
   it.each([
     [[], 2, 6],
-    [['--reproduce'], 4, 10],
-    [['--reproduce', '--max-attempts=1'], 4, 4],
+    [['--reproduce'], 4, 12],
+    [['--reproduce', '--max-attempts=1'], 4, 6],
     [['--candidates=3'], 6, 10],
-    [['--reproduce', '--candidates=3', '--senior', 'sh senior.sh'], 8, 16],
+    [['--reproduce', '--candidates=3', '--senior', 'sh senior.sh'], 8, 18],
   ])('counts all attempts of two tasks with %j', async (args, attemptsLeast, attemptsMost) => {
     const prepared = unwrap(await prepare([...TASK, ...args]));
     expect(planDocument(prepared, '', {})).toMatchObject({ attemptsLeast, attemptsMost });
@@ -181,7 +187,7 @@ describe('the plan', () => {
     expect(prepared.plan.sequentialMs).toBe(2 * (4 * 300_000 + 5 * 30_000));
     const settings = unwrap(resolveSettings(unwrap(parseFlags('run', [], RUN, 1)), {}, {}));
     const text = planText(prepared, settings, STYLE).join('\n');
-    expect(text).toContain('reproduction by sh-2\n  3 candidates per task\n  8 to 14 attempts in all');
+    expect(text).toContain('reproduction by sh-2\n  3 candidates per task\n  8 to 16 attempts in all');
     expect(text).toContain('sh-2: sh reproduce.sh  --reproduce');
     expect(preamble(prepared, STYLE).join(' ')).toMatch(/\(sh\) .* at most 7 attempts per task \(14 in all\)/);
     expect(planDocument(prepared, '', {}).evidence).toEqual({ depth: 'full', reproduce: 'sh-2', candidates: 3, require: 'none' });
@@ -192,7 +198,7 @@ describe('the plan', () => {
       'agents: { fix: { command: sh fix.sh, price: 1 }, qa: { command: sh qa.sh, price: 10 } }\nreproduce: qa\ncandidates: 3';
     const spec = await specOf(['tasks.md', '--agent', 'fix'], yaml);
     const [task] = spec.tasks;
-    expect(makePlan([task], spec)).toMatchObject({ attemptsMost: 7, costMost: 25e6 });
+    expect(makePlan([task], spec)).toMatchObject({ attemptsMost: 8, costMost: 35e6 });
     expect(makePlan([{ ...task, ...work.WITHOUT_GOAL, given: false }], spec)).toMatchObject({ attemptsMost: 3, costMost: 3e6 });
   });
 

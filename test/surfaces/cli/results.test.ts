@@ -19,9 +19,7 @@ test('the summary shows the label and the last message of every task', async () 
   const value = { view: run, state: 'stored', asOf: T0, processes: [], disk: { usedBytes: null, freeBytes: null } } as const;
   const world = fleetOf({ read: async () => ({ ok: true, value }) });
   const { out } = await skein(['runs', 'show', '12'], { env: { NO_COLOR: '1' }, width: 120, world }).done;
-  expect(out).toMatch(
-    /new tests pass; completion not verified\n +test strength not measured\n +agent output +I added a placeholder/,
-  );
+  expect(out).toMatch(/unproven: new tests pass\n +test strength not measured\n +agent output +I added a placeholder/);
   expect(out).toMatch(/agent output +I could not fix it\.[^]* more lines: --json\n[^]*Shall I go on\?/);
   expect(out).toMatch(/agent output +All tests pass\./);
 });
@@ -36,10 +34,10 @@ test('the JSON, the report and the pull request show them too, with the message 
     lastMessage: QUESTION,
   });
   const { body } = pullRequestText(run);
-  expect(body).toContain(completion);
+  expect(body).toContain('unproven: new tests pass');
   expect(body).toContain(`\n\`\`\`\`text\n${QUESTION}\n\`\`\`\`\n`);
   const page = reportPage(data);
-  expect(page).toContain(completion);
+  expect(page).toContain('unproven: new tests pass');
   expect(page).toContain('&lt;b&gt;Which rules should it follow?');
 });
 

@@ -27,6 +27,7 @@ const NEW_FEE = `export function fee(net) {
 // `step.2`. The new fee edits a test, so it is held.
 const AGENT = `case "$SKEIN_PROMPT" in
 'Write a reproduction'*) ${REPRODUCTION.replace('// hidden-marker\n', '')};;
+'The files have a reproduction'*) ;;
 *'blank field'*)
   ${INCOMPLETE_FIX}until [ -e step.1 ] || [ -e step.2 ]; do sleep 0.1; done
   if [ -e step.1 ]; then rm step.1; ${OWN_TEST}else ${FIX}fi
@@ -38,7 +39,7 @@ esac`;
 const CONFIG = `checks: [node --test]
 reproduce: true
 candidates: 2
-limits: { cost: 5 }
+limits: { cost: 5, agents: 1 }
 agents:
   coder: { command: sh agent.sh, price: 0.25, description: Fixes bugs }
   writer: { command: sh agent.sh, price: 0.1, description: Writes documentation }

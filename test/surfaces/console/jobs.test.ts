@@ -50,7 +50,7 @@ it.skipIf(noChromium)('with Chromium, each everyday job takes at most six intera
     await look('inbox');
     await act(section('Runs'), press('New run'), fill('Task; its first line', `${TASK}\nparse("") returns NaN.`));
     await act(() => page.getByRole('checkbox', { name: 'coder' }).check(), press('Show plan'));
-    await see(/\$5\.00.*a reproduction, then 2 candidates.*A blank field.*sh agent\.sh/s, '.runs-plan');
+    await see(/\$5\.00.*a reproduction and 2 candidates.*A blank field.*sh agent\.sh/s, '.runs-plan');
     await look('plan');
     await act(press('Start 1 task'));
     await see(TASK, 'h1');

@@ -22,6 +22,7 @@ const AGENT = `case "$SKEIN_PROMPT" in
 'Write a reproduction'*) cat > free.test.js <<'END'
 ${feeTest('free from 50', 50, 0)}END
 ;;
+'The files have a reproduction'*) ;;
 *) cat > billing.js <<'END'
 exports.fee = (net) => {
   if (net > 50) return 0;
@@ -93,7 +94,7 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
     const agents = [{ ...shell('script', command), timeoutMs: 120_000, attemptPrice: 250_000 }];
     const checks = [{ name: null, command: 'node --test', directory: '', kind: null, timeoutMs: null, source: '--check' }];
     const wish = { messages: ['A blank field must be 0 (id: blank)'], agents, checks, sandbox: false, wallTimeMs: 900_000 };
-    await runToEnd(top, request(top, { ...wish, reproduce: true, candidates: 3, evidence: 'full' }));
+    await runToEnd(top, request(top, { ...wish, reproduce: true, candidates: 3, evidence: 'full', agentsMax: 1 }));
     git(top, 'gc', '-q', '--prune=now');
     api = await startApi({ cwd: top });
     ui = await openConsole(api.urlAs('approver'));
@@ -114,18 +115,18 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
     await ui.checkScreen('runs-candidates');
   });
 
-  it('lose their plain label when landing rebases them', async () => {
+  it('keep their label when landing rebases them', async () => {
     writeFileSync(join(top, 'other.txt'), 'other');
     git(top, 'add', 'other.txt');
     git(top, 'commit', '-q', '-m', 'Other work');
     await ui.goto('/runs/1');
     await ui.see('1 on skein/1', '.page-head');
     await ui.press('Land…');
-    await ui.see(/blank\s+confirmed.*only the checks run again/s, 'dialog');
+    await ui.see(/blank\s+confirmed.*only if its tests still pass/s, 'dialog');
     await ui.checkScreen('runs-land-rebase');
     await ui.press('Land');
     await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
-    await ui.see(/confirmed, changed since\s+on main/, '.board-card');
+    await ui.see(/confirmed\s+on main/, '.board-card');
     await ui.checkScreen('runs-landed');
   });
 });

@@ -82,7 +82,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.press('Approve…');
     await confirm('Approve');
     await ui.see('Approved: ci is on skein/1', '.toasts');
-    await ui.see('completion not verified; approved by ada');
+    await ui.see(/unproven: [a-z ]+; approved by ada/);
 
     await ui.goto('/runs/1?tab=list');
     await ui.press('Add task…');

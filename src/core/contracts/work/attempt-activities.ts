@@ -7,7 +7,7 @@
  * command that installs dependencies. Costs are in micro-units (millionths of the currency unit).
  */
 import type { BlobRef } from '../../ports/index.ts';
-import type { Reproduction } from './evidence.ts';
+import type { NoReproduction, Reproduction } from './evidence.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
@@ -82,6 +82,8 @@ export interface AgentPayload {
    * stored separately from the author's. For `reproduction`, the agent writes tests that reproduce the task.
    */
   readonly role?: 'reviewer' | 'reproduction';
+  /** Set if `failures` has the failure of the agent's reproduction with a change, so that it can correct a mistake. */
+  readonly isCorrection?: true;
   /** The first of the checks that will judge the change, and the number of the others. */
   readonly checks?: readonly Pick<CheckSpec, 'command' | 'directory'>[];
   readonly checksOmitted?: number;
@@ -242,6 +244,10 @@ export interface TakeResult {
   readonly altersChecks?: boolean;
   /** Set if the payload has `reproductionBy`. It has not been run yet. */
   readonly reproduction?: Reproduction;
+  /** Set instead if its author states that there is nothing to reproduce. */
+  readonly noReproduction?: NoReproduction;
+  /** The payload's, so that a ledger shows whose diff this is. Absent in 0.4.0. */
+  readonly fence?: number;
 }
 
 /**
@@ -274,6 +280,8 @@ export interface VetPayload {
   readonly regenerates?: boolean;
   /** Set to test whether this reproduction fails on `tree` for the task's reason, instead of evaluating a change. */
   readonly reproduction?: Reproduction;
+  /** Set if `reproduction` corrects the `original`, whose author was shown the `failure`. */
+  readonly corrects?: { readonly original: Reproduction; readonly failure: string };
 }
 export interface VetResult {
   /** The diagnostics, findings and failing tests that the change fixes, sorted. At most 500, and `more` counts the rest. */
@@ -291,6 +299,8 @@ export interface VetResult {
 
 /** `work.discard` (idempotent) removes the workspace of a finished attempt. */
 export interface DiscardPayload {
+  /** Set if the conversation of a reproduction's author is to be removed too. */
+  readonly endsReproduction?: true;
   readonly follows?: string;
   readonly run: string;
   readonly task: string;

@@ -10,7 +10,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 
-/** `unverified` is shown as "no regression" in the terminal, and as "unproven" in the console. */
+/** `unverified` is shown as "unproven". */
 export type EvidenceLabel = 'confirmed' | 'verified' | 'unverified';
 
 /** Lines `from` to `to` of a file, inclusive. For removed code, both are the line that now follows it. */
@@ -63,6 +63,39 @@ export interface TestStrength {
   readonly notMeasured: readonly { readonly what: 'lines' | 'hunks' | 'mutants'; readonly why: string }[];
 }
 
+/** Something that the task asks for, as the author of a reproduction lists it. */
+export interface Requirement {
+  readonly text: string;
+  /** The names of its tests. */
+  readonly tests: readonly string[];
+  /** Why no test is possible, if it has none. */
+  readonly untestable?: string;
+}
+
+export interface RequirementResult {
+  readonly text: string;
+  /** `shown`: a test of it fails without the change, and all pass with it. `left`: the reviewer must judge it, as `why` says. */
+  readonly status: 'shown' | 'failing' | 'left';
+  /** The number of its tests that pass, or that fail if it is `failing`. */
+  readonly tests: number;
+  readonly why?: string;
+}
+
+/** What the author of a reproduction changed after seeing it fail with a change. */
+export interface Correction {
+  /** The removed and added lines. At most 2,000 characters. */
+  readonly diff: string;
+  /** The ways in which it may demand less than before. Any of them holds the change. At most 5. */
+  readonly concerns: readonly string[];
+}
+
+/** Why a task has no reproduction. */
+export interface NoReproduction {
+  readonly author: string;
+  readonly missing: string;
+  readonly requirements?: readonly Requirement[];
+}
+
 /** Tests that reproduce a task. Their files stay out of the repository until they land, so that no fixing agent can read them. */
 export interface Reproduction {
   /** The agent that wrote it, or `user` if a person named the tests. */
@@ -75,6 +108,9 @@ export interface Reproduction {
   readonly command: string | null;
   /** Text that the author expects in the output of the failing tests, or null. */
   readonly expect: string | null;
+  /** Without a list, the task counts as one requirement. */
+  readonly requirements?: readonly Requirement[];
+  readonly correction?: Correction;
   /** Set once the tests are known to fail for the task's reason: the tree on which they failed, and their verdicts there. */
   readonly failsAt?: { readonly tree: string; readonly verdicts: BlobRef };
 }
@@ -99,12 +135,19 @@ export interface ReproductionResult {
    * not be added to the change, and then says why. At most 4,000 characters.
    */
   readonly detail: string;
+  /** Absent if 0.4.0 ran the reproduction, or if it is missing and its author listed none. */
+  readonly requirements?: readonly RequirementResult[];
+  readonly correction?: Correction;
+  /** The files that were added to the change, if no check reports their tests. */
+  readonly notRunByChecks?: readonly string[];
 }
 
 /** What `work.check` measures about one change. */
 export interface Measurements extends TestStrength {
   /** Absent if none was asked for. */
   readonly reproduction?: ReproductionResult;
+  /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
+  readonly verifiedByAuthor?: boolean;
 }
 
 /** Tests that the candidate `testsOf` added and passes, but that the code of the candidate `codeOf` fails. */

@@ -7,7 +7,7 @@
  * that rewrites *derived files*, such as lock files. A check is *unusable* if it cannot judge a change (see `BaselineResult`).
  */
 import type { BlobRef } from '../../ports/index.ts';
-import type { CrossTest, EvidenceRequest, Measurements, Reproduction } from './evidence.ts';
+import type { CrossTest, EvidenceRequest, Measurements, Reproduction, ReproductionResult } from './evidence.ts';
 import type { MergeStart } from './merges.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
@@ -182,6 +182,8 @@ export interface CheckPayload {
    * tree after the change, and only where their results leave a question open or `isNeeded` is set.
    */
   readonly baseOnDemand?: { readonly tree: string; readonly isNeeded: boolean };
+  /** The tests and files of a reproduction that the commit contains, and that ran by a command of their own. */
+  readonly addedTests?: Pick<ReproductionResult, 'tests' | 'paths'>;
 }
 export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -210,6 +212,8 @@ export interface CheckResult {
   readonly newTests?: readonly string[];
   /** Set if the payload has `evidence`, and there are no violations. */
   readonly measured?: Measurements;
+  /** Set if no check reports any of the payload's `addedTests`. */
+  readonly omitsTests?: true;
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */
   readonly flaky?: readonly string[];
   /**

@@ -9,7 +9,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
-import type { CandidateComparison, Evidence, Reproduction } from './evidence.ts';
+import type { CandidateComparison, Evidence, EvidenceLabel, NoReproduction, Reproduction } from './evidence.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type { AddedTests, AssessResult, BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
 import type { MergeRequest, MergeStart } from './merges.ts';
@@ -149,6 +149,11 @@ export interface AttemptRecord {
   readonly base: string;
   /** Set if the attempt writes a reproduction instead of a change. Its `patch` has the tests, and `change` stays null. */
   readonly role?: 'reproduction';
+  /** Set if the author of the reproduction was shown how it fails with a change, and could correct it. */
+  readonly isCorrection?: true;
+  /** Set if the attempt started beside another one of its task. It has a `lane` until the task gets to it. */
+  readonly isEarly?: true;
+  readonly lane?: Lane;
   /** Why this agent was chosen. */
   readonly route?: RouteReason;
   /**
@@ -236,9 +241,14 @@ export interface AttemptRecord {
    * reproduction, for candidates or for a label.
    */
   readonly assessment?: Pick<AssessResult, 'review' | 'untested' | 'verifiedBy' | 'measured' | 'crossTests'> &
-    Partial<Pick<AssessResult, 'verdicts'>>;
+    Partial<Pick<AssessResult, 'verdicts'>> & {
+      /** Absent if 0.4.0 made the assessment. */
+      readonly label?: EvidenceLabel;
+    };
   /** For an assessed change, its agent's own conversation, which continues if this change is chosen. */
   readonly session?: string;
+  /** The task's `slot` during this attempt, unless that is 0. */
+  readonly slot?: number;
   /** Why the reproduction does not land with the change, although it passes. */
   readonly withoutReproduction?: string;
   /** For a reproduction attempt, the tests that it left. The next such attempt continues from them. */
@@ -247,6 +257,13 @@ export interface AttemptRecord {
   readonly isCandidate?: true;
   /** A person approved exactly this change, for these reasons. */
   readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
+}
+
+/** The progress of an early attempt, in the terms of `TaskRecord`. It is `ready` once its agent has ended. */
+export interface Lane extends Required<Pick<TaskRecord, 'detail' | 'slot' | 'workspace' | 'session' | 'metered'>> {
+  readonly state: 'preparing' | 'working' | 'ready';
+  /** The number of replies that the task had when the attempt started. */
+  readonly replies: number;
 }
 
 /**
@@ -320,7 +337,10 @@ export interface LandingEntry {
   readonly regeneration?: Regeneration;
   readonly addedTests?: AddedTests;
   /** The results of the entry's checks, other than `violations`. */
-  readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'newTests' | 'measured' | 'flaky' | 'next'>;
+  readonly found?: Pick<
+    CheckResult,
+    'review' | 'untested' | 'verifiedBy' | 'newTests' | 'measured' | 'flaky' | 'next' | 'omitsTests'
+  >;
 }
 
 /** One message between a task's agent and a person. */
@@ -366,12 +386,19 @@ export interface TaskRecord {
   /** The id of the agent program's own conversation, which a later attempt can resume. */
   readonly session: string | null;
   readonly workspace: string | null;
+  /** Tells apart the directories of candidates that run at the same time. 0 or absent means the task's own directory. */
+  readonly slot?: number;
   /** Null or absent unless the task has rivals, or its candidates are being tried. */
   readonly round?: RivalRound | null;
-  /** Oldest first, except that an earlier attempt moves to the end if it is chosen over later ones. */
+  /**
+   * The last is the attempt that the task is following. The others are oldest first, except that an early attempt begins at the
+   * front, and that any attempt moves to the end when the task turns to it.
+   */
   readonly attempts: readonly AttemptRecord[];
   /** The task's reproduction, or why it has none. Absent until one has been attempted. */
-  readonly reproduction?: Reproduction | { readonly author: string; readonly missing: string };
+  readonly reproduction?: Reproduction | NoReproduction;
+  /** Set while the reproduction's author is to be shown this failure, which the best change has. */
+  readonly correcting?: string;
   /** Set once the task's candidates have been compared. */
   readonly comparison?: CandidateComparison;
   /** The landed commit on the run's branch. */

@@ -347,13 +347,19 @@ export type Regenerate = Static<typeof Regenerate>;
  */
 export const EvidenceSettings = Type.Object(
   {
-    /** See `EvidenceRequest.depth`. Default: `full` if one of the other settings is given, and otherwise `quick`. */
+    /** See `EvidenceRequest.depth`. A new run always has it. If it is absent, it is `full` for a task that is assessed. */
     depth: Type.Optional(Type.Union([Type.Literal('off'), Type.Literal('quick'), Type.Literal('full')])),
     /**
      * Has a separate attempt write a reproduction before the fix. `agent` is one of the run's agents, or null for the agent that
-     * would do the task. It is `reserved` if it was added to the run only for this purpose, and then never gets a task.
+     * would do the task. It is `reserved` if it was added to the run only for this purpose, and then never gets a task. With
+     * `corrects`, which runs of 0.4.0 lack, its author may correct it once if no change passes it.
      */
-    reproduce: Type.Optional(Type.Object({ agent: Type.Union([Name, Type.Null()]), reserved: Type.Boolean() }, closed)),
+    reproduce: Type.Optional(
+      Type.Object(
+        { agent: Type.Union([Name, Type.Null()]), reserved: Type.Boolean(), corrects: Type.Optional(Type.Boolean()) },
+        closed,
+      ),
+    ),
     /** The number of attempts that each task is given to at first. The change with the best evidence goes on. */
     candidates: Type.Optional(Type.Integer({ minimum: 2, maximum: 8 })),
     /** A change with a weaker label is sent back once, and then held for review. */

@@ -11,7 +11,7 @@ import { completionEvidence } from '../verdict/core/completion.ts';
 import { missingEvidence } from '../verdict/core/evidence-label.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
 import { heldFlags } from '../verdict/core/holds.ts';
-import { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
+import { allowedKinds, allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 import { shortfallReasons } from '../verdict/core/shortfalls.ts';
 import { unusableOutputLines } from '../verdict/core/tip-baseline.ts';
 import { diffTrees, runtimeGit, workspaceActivity } from '../workspace/io/index.ts';
@@ -81,7 +81,7 @@ export async function judgeChange(
     // Verification can change the verdict if a label is required, or by refuting that a change is incomplete.
     const waitsForProof = required !== undefined || attempt.review.some(({ kind }) => kind === 'incomplete');
     const announce = (soFar: CheckedChange, stage: string): void => {
-      if (required === 'confirmed' || (stage === 'reviewed' && (waitsForProof || job.reproduction.length > 0))) return;
+      if (stage === 'reviewed' && (waitsForProof || job.reproduction.length > 0)) return;
       onProgress = undefined;
       const report = conclude(site, screened, attempt, soFar);
       if (report !== null) options.onVerdict?.({ ...report, ranBase, evidence: null });
@@ -116,7 +116,7 @@ function conclude(
   if (untested === undefined && !isJudged(base, result)) return null;
 
   const required = spec.evidence?.require;
-  const completion = completionEvidence(attempt, result);
+  const completion = completionEvidence(attempt, result, allowedKinds({ spec }, task));
   const shortfalls = untested === undefined ? shortfallReasons(required, completion) : [];
   const found = { ...result, review: [...(result.review ?? []), ...shortfalls] };
   // A failing reproduction is never allowed, because it may be failing the repository's own checks.

@@ -25,7 +25,7 @@ export interface CheckOptions {
   readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
   /** A change with a weaker label is held. Default: `none`. */
   readonly require?: 'verified' | 'confirmed' | 'none';
-  /** How much to measure of what the tests pin down. Default: `quick`, or `full` with `reproduction` or `require`. */
+  /** How much to measure of what the tests pin down. Default: `quick`. */
   readonly evidence?: 'off' | 'quick' | 'full';
   /** The names of environment variables that the checks receive. */
   readonly passEnv?: readonly string[];

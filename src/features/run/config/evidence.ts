@@ -9,6 +9,10 @@ import type { SkeinFile } from './skein-file.ts';
 const ON = /^(?:true|on|yes)$/i;
 const OFF = /^(?:false|off|no|none)$/i;
 
+export function isSwitchedOff(reproduce: boolean | string): boolean {
+  return OFF.test(String(reproduce));
+}
+
 /**
  * Returns the settings that were given. Values that switch a setting off are kept, because the request may be laid over a file
  * that switches it on. `selectAgent` turns a value of `--agent` into an agent.
@@ -36,12 +40,17 @@ export function parseEvidenceOptions(
   if (depthText !== undefined && depth === undefined)
     return usage(`--evidence: "${depthText}" is not a level of evidence`, `use one of ${EVIDENCE_DEPTHS.join(', ')}`);
 
-  const reproduce = (flags.text('reproduce') ?? file.reproduce)?.toString();
+  const isDeclined = flags.on('no-reproduce');
+  if (isDeclined && flags.text('reproduce') !== null)
+    return usage('--reproduce and --no-reproduce contradict each other', 'give one of them');
+  const reproduce = isDeclined ? 'off' : (flags.text('reproduce') ?? file.reproduce)?.toString();
   if (reproduce?.trim() === '') return usage('reproduce names no agent', 'use true, false or an agent, such as codex');
   return {
     ok: true,
     value: {
-      ...(reproduce === undefined ? {} : { reproduce: !OFF.test(reproduce) && (ON.test(reproduce) || selectAgent(reproduce)) }),
+      ...(reproduce === undefined
+        ? {}
+        : { reproduce: !isSwitchedOff(reproduce) && (ON.test(reproduce) || selectAgent(reproduce)) }),
       ...(candidates === undefined ? {} : { candidates }),
       ...(label === undefined ? {} : { require: label }),
       ...(depth === undefined ? {} : { evidence: depth }),

@@ -197,11 +197,11 @@ export const SkeinFile = Type.Object(
       Type.Integer({ minimum: 0, maximum: 1_000_000 }),
     ),
     evidence: option(
-      'How much Skein measures of what the tests pin down in a change. `false` means `off`. `--evidence` takes precedence. Default: `quick`, or `full` with `reproduce`, `candidates` or `require`.',
+      'How much Skein measures of what the tests pin down in a change. `false` means `off`. `--evidence` takes precedence. Default: `quick`, or `full` with `candidates`.',
       Type.Union([Type.Literal('off'), Type.Literal('quick'), Type.Literal('full'), Type.Literal(false)]),
     ),
     reproduce: option(
-      "Has a separate attempt write failing tests before each task is fixed: `true` for the task's own agent, or a value of `--agent`. It acts only in a run with a selected agent. `--reproduce` takes precedence. Default: false.",
+      "Has a separate attempt write failing tests from each task, without seeing its change: `true` for the task's own agent, or a value of `--agent`. It acts only in a run with a selected agent. `--reproduce` takes precedence. Default: false.",
       Type.Union([Type.Boolean(), Line]),
     ),
     candidates: option(

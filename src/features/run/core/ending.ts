@@ -1,5 +1,6 @@
 /** Decides whether a run has ended, and for what reason. A `stopped` run can be resumed, and a `finished` one is complete. */
 import type { work } from '../../../core/contracts/index.ts';
+import { withRunningLanes } from './lanes.ts';
 import { isBusy, isOver } from './records.ts';
 import { describeUnusable, gatedTasks } from '../verdict/core/tip-baseline.ts';
 
@@ -25,7 +26,7 @@ export function runEnding(
   const inFlight =
     run.remeasure?.state === 'running' ||
     probes.some(({ state }) => state === 'running') ||
-    tasks.some((task) => isBusy(task) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
+    tasks.some((task) => withRunningLanes(task).some(isBusy) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
   if (inFlight) return null;
   // Queued changes keep the run going, unless it is being cancelled or landing has become impossible.
   const mayLand = !run.cancelling && !(run.phase === 'draining' && reason === 'landing-refused');

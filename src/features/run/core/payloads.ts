@@ -6,6 +6,7 @@
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText, mayAsk } from '../agents/core/conversation.ts';
+import { usableReproduction } from '../agents/core/turns.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { mergeClaims } from '../delivery/core/merges.ts';
@@ -43,9 +44,10 @@ export function workspacePayload(
   task: work.TaskRecord,
   from: string | null,
 ): work.WorkspacePayload {
-  const { fence, base, role } = lastAttempt(task);
+  const { fence, base, role, isCorrection } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
-  const draft = role === undefined ? undefined : task.attempts.findLast((attempt) => attempt.draft !== undefined)?.draft;
+  const drafted = task.attempts.findLast((attempt) => attempt.draft !== undefined && attempt.isCorrection === isCorrection);
+  const draft = role === undefined ? undefined : (drafted?.draft ?? usableReproduction(task));
   const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
   return {
     ...runFields(run),
@@ -63,10 +65,12 @@ export function workspacePayload(
 
 /**
  * Returns the `follows` field, with which a follow-up task reuses the workspace directory of the original task. A reproduction
- * gets a directory of its own, because agent programs keep their conversations and notes by directory.
+ * gets a directory of its own, because agent programs keep their conversations and notes by directory. So does a candidate that
+ * runs beside another.
  */
-export function followsField({ follows, spec, attempts }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
+export function followsField({ follows, spec, attempts, slot = 0 }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   if (attempts.at(-1)?.role !== undefined) return { follows: `${spec.id} (reproduction)` };
+  if (slot !== 0) return { follows: `${follows ?? spec.id} (candidate ${slot})` };
   return follows === undefined ? {} : { follows };
 }
 
@@ -85,7 +89,7 @@ export function agentPayload(
   const agent = agents.find(({ name }) => name === attempt.agent);
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
   const hasRivals = taskRivals(agents, task.spec).length > 0;
-  const previous = task.attempts.at(-2);
+  const previous = attempt.isEarly ? undefined : task.attempts.findLast((each) => each !== attempt && each.lane === undefined);
   // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The agent's conversation
   // (`session`) then describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
@@ -110,7 +114,9 @@ export function agentPayload(
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
     checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ command, directory }) => ({ command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
-    failures: task.attempts.filter((each) => each.failure !== '' && isRelevant(each)).map((each) => each.failure),
+    ...(task.correcting === undefined
+      ? { failures: task.attempts.filter((each) => each.failure !== '' && isRelevant(each)).map((each) => each.failure) }
+      : { failures: [task.correcting], isCorrection: true }),
     session,
     budget: attempt.budget ?? null,
     sandbox,

@@ -25,7 +25,7 @@ export function fitTaskRecord(task: work.TaskRecord): work.TaskRecord {
 }
 
 /**
- * Shortens past attempts. Three kinds are kept whole: the current attempt, the one in the landing queue, and rivals' changes that
+ * Shortens past attempts. These are kept whole: the current and the early attempts, the one in the landing queue, and rivals' changes that
  * may still land (`candidate`). `fence` is the attempt number.
  */
 function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
@@ -33,6 +33,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
     const { fence, outcome, vet, approval } = attempt;
     if (attempt === task.attempts.at(-1) || fence === task.landing?.fence || outcome === 'candidate' || isContender(attempt))
       return attempt;
+    if (attempt.lane !== undefined) return attempt;
     const {
       review: _review,
       flagged: _flagged,

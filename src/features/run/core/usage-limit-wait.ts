@@ -2,6 +2,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { Estimates } from '../plan/core/routing/estimates.ts';
 import { awaitedUsageLimit } from '../plan/core/routing/task-agents.ts';
+import { withRunningLanes } from './lanes.ts';
 import { isBusy } from './records.ts';
 
 interface Records {
@@ -24,7 +25,7 @@ export function usageLimitWait(
     run.baseline === null ||
     run.remeasure?.state === 'running' ||
     probes.some(({ state }) => state === 'running') ||
-    tasks.some((task) => isBusy(task) || task.landing !== null);
+    tasks.some((task) => withRunningLanes(task).some(isBusy) || task.landing !== null);
   if (isInProgress) return null;
   const estimates = new Estimates(run.spec.agents, tasks, run.spec.routing?.strategy);
   let first: work.UsageLimit | undefined;

@@ -9,7 +9,7 @@
  * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
  * it is given up, which is the state `open`.
  *
- * The run's evidence settings add attempts before the first (agents/core/turns.ts), and an assessment to `vetting`.
+ * The run's evidence settings add attempts beside the first (agents/core/turns.ts), and an assessment to `vetting`.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { assert, unreachable } from '../../../core/kernel/index.ts';
@@ -18,18 +18,21 @@ import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from 
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
+import { earlyAttempts } from './lanes.ts';
 import { clip } from './record-size.ts';
 import { isActive, isRemeasuring } from './records.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { DETAIL_MAX } from './actor/bounds.ts';
-import { RunState, type Step } from './actor/run-state.ts';
+import { parseActivityKey, RunState, type Step } from './actor/run-state.ts';
 import { Stopping } from './actor/stopping.ts';
 import { Metering } from './actor/metering.ts';
 import { Baselines } from './actor/baselines.ts';
 import { Sessions } from './actor/sessions.ts';
 import { Selection } from './actor/selection.ts';
 import { Retries } from './actor/retries.ts';
+import { AgentResults } from './actor/agent-results.ts';
 import { Attempts } from './actor/attempts.ts';
+import { EarlyAttempts } from './actor/early-attempts.ts';
 import { Reviews } from './actor/reviews.ts';
 import { Landing } from './actor/landing.ts';
 import { Replies } from './actor/replies.ts';
@@ -73,13 +76,22 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly #sessions: Sessions = new Sessions(this.#state, this.#baselines);
   readonly #selection: Selection = new Selection(this.#state);
   readonly #retries: Retries = new Retries(this.#state, this.#selection);
-  readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#metering, this.#retries, this.#selection);
+  readonly #results: AgentResults = new AgentResults(this.#state, this.#stopping, this.#metering);
+  readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#results, this.#retries, this.#selection);
+  readonly #early: EarlyAttempts = new EarlyAttempts(this.#state, this.#results, this.#retries, this.#attempts);
   readonly #reviews: Reviews = new Reviews(this.#state, this.#stopping, this.#metering);
   readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
   readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
   readonly #replies: Replies = new Replies(this.#state, this.#landing, this.#selection);
   readonly #probes: Probes = new Probes(this.#state);
-  readonly #scheduler: Scheduler = new Scheduler(this.#state, this.#stopping, this.#retries, this.#attempts, this.#reviews);
+  readonly #scheduler: Scheduler = new Scheduler(
+    this.#state,
+    this.#stopping,
+    this.#retries,
+    this.#attempts,
+    this.#early,
+    this.#reviews,
+  );
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     this.#state.load(records);
@@ -155,18 +167,22 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   /**
    * Routes an activity's outcome by its key: `baseline`, `remeasure` (the checks on a moved branch tip), `probe/NAME`,
    * `discard/...` or `STEP/TASK`. A task's outcome is ignored as stale if `fence` is not the task's current activity number
-   * (`task.step`).
+   * (`task.step`). The key of an early attempt is used only once, so its outcome cannot be stale.
    */
   #onOutcome(key: string, fence: number, outcome: Outcome): void {
     if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as Outcome<work.BaselineResult>);
     if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as Outcome<work.BaselineResult>);
-    const slash = key.indexOf('/');
-    const step = key.slice(0, slash);
+    const { step, id, early } = parseActivityKey(key);
     if (step === 'discard') return;
-    if (step === 'probe') return this.#probes.onProbe(key.slice(slash + 1), fence, outcome as Outcome<work.ProbeResult>);
-    const task = this.#state.tasks.get(key.slice(slash + 1));
+    if (step === 'probe') return this.#probes.onProbe(id, fence, outcome as Outcome<work.ProbeResult>);
+    const task = this.#state.tasks.get(id);
     assert(task, `an outcome came for the unknown task ${key}`);
-    if (fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    const waiting = earlyAttempts(task).find((attempt) => attempt.fence === early);
+    if (waiting !== undefined)
+      return step === 'workspace'
+        ? this.#early.onWorkspace(task, waiting, outcome as Outcome<work.WorkspaceResult>)
+        : this.#early.onAgent(task, waiting, outcome as Outcome<work.AgentResult>);
+    if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);
     // If a person has cancelled the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);

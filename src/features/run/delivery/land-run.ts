@@ -19,12 +19,13 @@ import { readCommit } from '../workspace/io/repository/commits.ts';
 import { applyLand, planLand } from '../workspace/io/repository/land-on-user-branch.ts';
 import type { Rebase } from '../workspace/io/repository/transplant.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
-import { verdictText } from './core/commit-message.ts';
+import { RECHECKED_TRAILER, verdictText } from './core/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
+import { tasksWithSurvivingLabel } from './surviving-labels.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
 type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
@@ -97,7 +98,7 @@ export async function landRun(
     const what = `${report.branch} or run ${run} has changed since that plan was made; nothing was landed`;
     return refuse('refused', what, [], `skein land ${run} --dry-run`);
   }
-  const checked = await recheck(site, view, plan).catch((error: unknown) => error as Error);
+  const checked = await recheck(site, view, plan, plan.kind === 'rebase').catch((error: unknown) => error as Error);
   const haltAfterChecks = await halts.refusal(scopes); // a halt during the checks must keep the branch from moving
   if (haltAfterChecks !== null) return { ok: false, problem: haltAfterChecks };
   if (checked instanceof Error) throw checked;
@@ -133,7 +134,8 @@ export async function landRun(
     hooks: options.hooks ?? true,
     scratch: join(site.places.workspaces(run), `hooks.${process.pid}`),
     prepare: (tree) => provideCopies(tree, repository, site.places),
-    rebased: (message, later) => withVerdict(message, checked.verdicts, later),
+    rebased: ({ task, tree, message }, later) =>
+      withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
   });
   if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
   const haltAfterHooks = await halts.refusal(scopes); // check again, because hooks can take a long time
@@ -189,15 +191,20 @@ function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
 
 /**
  * Rewrites the trailers of a rebased commit, because the run's results describe another tree. `later` is the number of later
- * commits that were checked together with this one.
+ * commits that were checked together with this one. `tree` is the commit's own if its label survives, and otherwise null.
  */
-function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number): string {
+function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number, tree: string | null): string {
   return message
     .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
-    .replace(/^Skein-Completion: .*$/m, () => `Skein-Completion: ${completionText(verdicts, [])}`);
+    .replace(/^Skein-Completion: .*(?:\nSkein-Requirements: .*)?$/m, (kept) =>
+      tree === null ? `Skein-Completion: ${completionText(verdicts, [])}` : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
+    );
 }
 
-/** Runs the run's checks on the exact commit `plan.to`, with `plan.from` as the baseline. Cached verdicts are reused. */
+/**
+ * Runs the run's checks on the exact commit `plan.to`, with `plan.from` as the baseline. Cached verdicts are reused. With
+ * `testsLabels`, `keepLabel` has the tasks whose label still holds there.
+ */
 export async function recheck(
   { io: gitIo, repository, places }: LandSite,
   view: RunView,
@@ -206,7 +213,8 @@ export async function recheck(
     readonly to: string;
     readonly commits: readonly { readonly task: string }[];
   },
-): Promise<work.CheckResult> {
+  testsLabels = false,
+): Promise<work.CheckResult & { readonly keepLabel: ReadonlySet<string> }> {
   const { spec } = view.run;
   return withActivities(places, spec, { scopes: runHaltScopes(view), key: plan.to }, async (activities, io) => {
     const { run, checks, setup, sandbox } = spec;
@@ -220,27 +228,34 @@ export async function recheck(
     const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
     const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
     const { blob, unstable, serial, unusable = [] } = baseline;
-    return await activities['work.check'](
-      {
-        run,
-        repository,
-        task: 'land',
-        fence: 0,
-        commit: plan.to,
-        tree,
-        checks,
-        taskChecks,
-        mends: [],
-        setup,
-        baseline: blob,
-        unstable,
-        serial,
-        sandbox,
-        unusable: unusable.map(({ check }) => check),
-        installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
-      },
-      io,
-    );
+    const payload: work.CheckPayload = {
+      run,
+      repository,
+      task: 'land',
+      fence: 0,
+      commit: plan.to,
+      tree,
+      checks,
+      taskChecks,
+      mends: [],
+      setup,
+      baseline: blob,
+      unstable,
+      serial,
+      sandbox,
+      unusable: unusable.map(({ check }) => check),
+      installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
+    };
+    const checked = await activities['work.check'](payload, io);
+    if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined)
+      return { ...checked, keepLabel: new Set() };
+    const rerun = async (known: work.Reproduction): Promise<boolean> => {
+      // Only its passing is in question, so its failure on the run's own tree stands in for one on the user's branch.
+      const reproduction = { ...known, failsAt: { ...known.failsAt!, tree: fromTree } };
+      const evidence = { parent: plan.from, depth: 'off', reproduction } as const;
+      return (await activities['work.check']({ ...payload, evidence }, io)).measured?.reproduction?.status === 'passes';
+    };
+    return { ...checked, keepLabel: await tasksWithSurvivingLabel(tasks, checked, io.blobs, rerun) };
   });
 }
 

@@ -4,7 +4,7 @@
  */
 import { ruleName } from '../../../core/structures/plain-names.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/completion.ts';
 import type { RunView } from '../types.ts';
 import { evidenceMarkdown, NOT_MEASURED } from '../verdict/core/evidence-text.ts';
 import { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
@@ -103,7 +103,7 @@ function formatTaskRow(task: Task): string {
   const [added, removed] = (['added', 'removed'] as const).map((key) => files.reduce((sum, file) => sum + file[key], 0));
   const kinds = accepted.length === 0 ? '' : ` (${[...new Set(accepted.map(({ kind }) => kind))].join(', ')})`;
   const review = approval !== undefined ? `; approved by ${approval.by}${kinds}` : kinds && `; allowed in advance${kinds}`;
-  const result = `${completionText(verdicts, verifiedBy, newTests, evidence)}${review}`;
+  const result = `${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}${review}`;
   const name = spec.id === spec.title ? spec.id : `${spec.id}: ${spec.title}`;
   return `| ${escapeMarkdown(name)} | ${automatic === true ? 'none' : escapeMarkdown(editedBy ?? agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${escapeMarkdown(result)} |`;
 }

@@ -6,6 +6,7 @@ import type { Matches } from '../history/earlier-work/task-matcher.ts';
 import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
 import { derivedCommitMatcher } from '../workspace/io/repository/landed.ts';
 import { parseLandingKeys } from '../workspace/io/repository/landing.ts';
+import { RECHECKED_TRAILER } from './core/commit-message.ts';
 
 /** What a run's records say: the commit that it started from, and the commit of each landed task. */
 export interface RunCommits {
@@ -13,7 +14,7 @@ export interface RunCommits {
   readonly tasks: ReadonlyMap<string, string>;
 }
 
-/** `rewritten`: the branch has the task in a tree that the run never checked, as after a rebase or an amendment. */
+/** `rewritten`: the branch has the task in a tree that Skein never checked, as after an amendment or the user's own rebase. */
 export type Presence = 'exact' | 'rewritten' | 'reverted';
 
 /** Returns the tasks that the history of `tip` has or has reverted. Throws `ActivityError` if git fails. */
@@ -50,14 +51,16 @@ export async function findTasksOn(
   const { landed, reverted } = await findLandedTasks(log, tip, match, branches, false, base);
 
   const listing = await log.text(
-    ['--no-walk', '--format=%H %T', '--no-show-signature'],
+    ['--no-walk', `--format=%H %T %(trailers:key=${RECHECKED_TRAILER},valueonly,separator=%x20)`, '--no-show-signature'],
     [tip, ...taskOf.keys(), ...landed.values()],
   );
-  const trees = new Map([...listing.matchAll(/^(\w+) (\w+)$/gm)].map(([, commit, tree]) => [commit!, tree!]));
+  const rows = [...listing.matchAll(/^(\w+) (\w+) ?(.*)$/gm)];
+  const trees = new Map(rows.map(([, commit, tree]) => [commit!, tree!]));
+  const rechecked = new Set(rows.flatMap(([, commit, tree, named]) => (named === tree ? commit! : [])));
   const lastWithTree = new Map(originals.map(({ commit }, at) => [trees.get(commit), at]));
   // A signed copy keeps the task's tree, and a squash has that of a later task.
   const isExact = (task: string, commit: string): boolean =>
-    (lastWithTree.get(trees.get(commit)) ?? -1) >= (positions.get(task) ?? Infinity);
+    rechecked.has(commit) || (lastWithTree.get(trees.get(commit)) ?? -1) >= (positions.get(task) ?? Infinity);
   return new Map([
     ...[...reverted.keys()].map((task): [string, Presence] => [task, 'reverted']),
     ...[...landed].map(([task, commit]): [string, Presence] => [task, isExact(task, commit) ? 'exact' : 'rewritten']),

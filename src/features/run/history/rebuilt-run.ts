@@ -87,10 +87,10 @@ class RunRebuilder {
     this.#results.set(key, value);
     const task = key.startsWith('take/') ? this.#tasks.get(key.slice('take/'.length)) : undefined;
     if (task === undefined) return;
-    const { commit, patch, files, filesTotal, violations, reproduction } = value as work.TakeResult;
-    if (reproduction !== undefined) this.#updateAttempt(task, task.fence, { role: 'reproduction' });
+    const { commit, patch, files, filesTotal, violations, reproduction, fence = task.fence } = value as work.TakeResult;
+    if (reproduction !== undefined) this.#updateAttempt(task, fence, { role: 'reproduction' });
     else if (filesTotal > 0 && !hasSecret(violations))
-      this.#updateAttempt(task, task.fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+      this.#updateAttempt(task, fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
   }
 
   /**
@@ -124,7 +124,9 @@ class RunRebuilder {
         cost: body.cost ?? body.declared,
         durationMs: body.durationMs,
       } as const;
-      this.#tasks.set(task.spec.id, { ...task, fence, attempts: [...task.attempts, { ...begun, ...ended }] });
+      // Agents that ran at the same time may have ended in any order.
+      const attempts = [...task.attempts, { ...begun, ...ended }].toSorted((a, b) => a.fence - b.fence);
+      this.#tasks.set(task.spec.id, { ...task, fence: Math.max(task.fence, fence), attempts });
     } else if (kind === 'decision' && body.refused !== undefined) {
       const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
       this.#updateAttempt(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });

@@ -11,7 +11,7 @@ import { errorMessage } from '../../../core/kernel/errors.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { EmptyStoreError, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { readCaller } from '../caller.ts';
-import { configuredModel, runningUsage, viewFromRecords } from '../projection.ts';
+import { configuredModel, runningUsage, viewFromRecords, withRunningLanes } from '../projection.ts';
 import type { RunView } from '../types.ts';
 import { readRecords, storeVersion, writeExtract } from './reputation/archive.ts';
 
@@ -113,7 +113,6 @@ export function runCharges(view: RunView): RunCharge[] {
   const [ended, running] = [[] as RunCharge[], [] as RunCharge[]];
   let unknown = run.unknownCosts;
   for (const task of tasks) {
-    const usage = runningUsage(view, task);
     for (const attempt of task.attempts) {
       const { startedAt, agent, cost, reviewCost = 0 } = attempt;
       const hasEnded = attempt.endedAt !== null || attempt.durationMs !== null;
@@ -124,9 +123,11 @@ export function runCharges(view: RunView): RunCharge[] {
         ended.push(charge(`${attemptId(task, attempt, reviewer.name)}/review`, startedAt, reviewer.name, reviewCost, isEstimate));
       }
     }
-    const last = task.attempts.at(-1);
-    if (usage !== null && last !== undefined) {
-      const id = attemptId(task, last, usage.agent) + (task.state === 'working' ? '' : '/reviewing');
+    for (const lane of withRunningLanes(task)) {
+      const usage = runningUsage(view, lane);
+      if (usage === null) continue;
+      const last = lane.attempts.at(-1)!;
+      const id = attemptId(task, last, usage.agent) + (lane.state === 'working' ? '' : '/reviewing');
       running.push({ ...charge(id, last.startedAt, usage.agent, usage.cost, usage.isEstimate), tokens: usage.tokens });
     }
   }

@@ -25,6 +25,8 @@ export function storedOutput(
   const places = repositoryPlaces(repository);
   let results: ReturnType<typeof agentResults> | undefined;
   return async (task, attempt) => {
+    // Its agent ran beside others, so the times do not tell which result is its own.
+    if (attempt.isEarly === true) return { events: [], note: 'no transcript was recorded for this attempt' };
     try {
       results ??= agentResults(places.store(spec.run));
       const until = Math.min(...task.attempts.filter(({ fence }) => fence > attempt.fence).map(({ startedAt }) => startedAt));

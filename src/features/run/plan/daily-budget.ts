@@ -13,6 +13,7 @@ import { isAlive, ownIdentity, type ProcessIdentity } from '../../../runtime/emb
 import { SqliteRegister } from '../../../runtime/embedded/register.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
+import { withRunningLanes } from '../core/lanes.ts';
 import type { RunView } from '../types.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -156,7 +157,7 @@ export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): Bud
  * cost only once the agent has ended, or once the run is resumed after a crash.
  */
 export function spentBy({ run, tasks }: RunView): number {
-  const running = tasks.filter(({ state }) => state === 'working' || state === 'vetting');
+  const running = tasks.flatMap(withRunningLanes).filter(({ state }) => state === 'working' || state === 'vetting');
   return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
 }
 

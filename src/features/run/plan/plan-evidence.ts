@@ -39,12 +39,12 @@ export async function planEvidence(request: RunRequest, path: string): Promise<O
   const reserved = author === null || namesake !== undefined ? [] : [author];
 
   const demands: work.EvidenceSettings = {
-    ...(reproduce === false ? {} : { reproduce: { agent: author?.name ?? null, reserved: reserved.length > 0 } }),
+    ...(reproduce === false ? {} : { reproduce: { agent: author?.name ?? null, reserved: reserved.length > 0, corrects: true } }),
     ...(candidates === 1 ? {} : { candidates }),
     ...(label === 'none' ? {} : { require: label }),
   };
   const hasDemands = Object.keys(demands).length > 0;
-  const depth = request.evidence ?? (hasDemands ? 'full' : 'quick');
+  const depth = request.evidence ?? (candidates > 1 ? 'full' : 'quick');
   return { ok: true, value: { settings: hasDemands || depth !== 'quick' ? { evidence: { depth, ...demands } } : {}, reserved } };
 }
 
@@ -61,16 +61,10 @@ function findProblem(request: RunRequest): { readonly what: string; readonly nex
     return invalid('candidates', candidates, `a whole number from 1 to ${CANDIDATES_MAX}`);
   if (!REQUIRED_LABELS.includes(label)) return invalid('require', label, `one of ${REQUIRED_LABELS.join(', ')}`);
   if (!EVIDENCE_DEPTHS.includes(evidence)) return invalid('evidence', evidence, `one of ${EVIDENCE_DEPTHS.join(', ')}`);
-  if (label !== 'confirmed') return null;
-  if (reproduce === false)
+  if (label === 'confirmed' && reproduce === false)
     return {
       what: '"require: confirmed" needs a reproduction, but reproduce is off',
       next: 'use --reproduce, or --require verified',
-    };
-  if (evidence !== 'full')
-    return {
-      what: `"require: confirmed" needs full evidence, but evidence is ${evidence}`,
-      next: 'use --evidence full, or --require verified',
     };
   return null;
 }

@@ -54,10 +54,12 @@ type OnProgress = (soFar: Examined, stage: Stage) => void;
  * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
  */
 export async function examineChange(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {
-  const examined = await findReasonsAndProof(runs, onProgress);
+  const { isByAuthor = false, ...examined } = await findReasonsAndProof(runs, onProgress);
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
-  const withMeasurements = (measured: work.Measurements): Examined => {
+  const withMeasurements = (found: work.Measurements): Examined => {
+    const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
+    const measured = isVerified ? { ...found, verifiedByAuthor: isByAuthor } : found;
     // A reproduction that passes verifies a change that has no test of its own.
     const reproduced = measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
     return examined.verifiedBy.length > 0 || reproduced.length === 0

@@ -47,7 +47,7 @@ const ROUNDS_WITHOUT_CODE = 4;
 const WHOLE_CHECK = '';
 
 /** `verifiedBy` lists the tests and checks that prove the change. If there are none, `newTests` lists the unproven tests. */
-export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests' | 'checkNotes'>;
+export type Evidence = Pick<Examined, 'verifiedBy' | 'isByAuthor' | 'newTests' | 'checkNotes'>;
 
 export class Proof {
   readonly #runs: TrialRuns;
@@ -76,7 +76,9 @@ export class Proof {
     ];
     for (const step of steps) {
       const verifiedBy = await step();
-      if (verifiedBy.length > 0) return { verifiedBy, newTests: [] };
+      const isTaskCheck = this.#runs.accepted.taskChecks.some(({ check }) => verifiedBy[0]?.startsWith(check));
+      // A repaired test existed before the change, and a task's check comes from the person who wrote the task.
+      if (verifiedBy.length > 0) return { verifiedBy, isByAuthor: step !== steps[0] && !isTaskCheck, newTests: [] };
     }
     const newTests = [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests]));
     return { verifiedBy: [], newTests, checkNotes: this.#checkNotes };

@@ -35,12 +35,13 @@ export function screenedTake({
       detail: `${what} an ignored file from sandbox.files: do not commit it`,
     }));
     // A reproduction is screened when it is added to a change.
-    if (isReproduction) return { ...taken, violations: [...taken.violations, ...leaked] };
+    if (isReproduction) return { ...taken, fence: payload.fence, violations: [...taken.violations, ...leaked] };
     const patch = await io.blobs.get(taken.patch);
     const { flagged, ...found } = await screenChange(pure, payload, { ...taken, patch }, io);
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     return {
       ...taken,
+      fence: payload.fence,
       files: files.slice(0, FILES_MAX),
       filesTotal: files.length,
       violations: [...taken.violations, ...leaked, ...(isEmpty ? [] : found.violations)],

@@ -3,7 +3,7 @@
  * not change the user's repository.
  */
 import { basename, dirname, join } from 'node:path';
-import { direct } from '../../../runtime/embedded/index.ts';
+import { direct, type Places } from '../../../runtime/embedded/index.ts';
 import { usesMountPlan } from '../../../runtime/embedded/supervisor/sandbox.ts';
 import { childEnv, compareFingerprints, fingerprint, freePort, taskDirectory } from './io/index.ts';
 import { sharedDirectory } from '../goals/io/index.ts';
@@ -15,6 +15,11 @@ import type { WorkTableOptions } from '../activity-options.ts';
 /** Refs that Skein itself moves while an agent runs. They are ignored when looking for changes to the user's repository. */
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
+/** Where the author of a task's reproduction keeps its conversation. */
+export function privateStateDirectory(places: Places, run: string, task: string): string {
+  return join(places.runDirectory(run), 'sessions', basename(taskDirectory(places, run, task)));
+}
+
 export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentActivityDependencies {
   return {
     environment: async (names, temp) => ({
@@ -24,7 +29,7 @@ export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTa
     }),
     // The other clones, in use or awaiting deletion, may contain a reproduction or a rival's change.
     hidden: async () => ((await usesMountPlan()) ? [dirname(places.trash)] : []),
-    privateState: ({ run, task }) => join(places.runDirectory(run), 'sessions', basename(taskDirectory(places, run, task.id))),
+    privateState: ({ run, task }) => privateStateDirectory(places, run, task.id),
     shared: (run) => sharedDirectory(places, run),
     ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
     ...(onUsage === undefined ? {} : { onUsage }),

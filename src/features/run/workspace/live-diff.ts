@@ -8,6 +8,7 @@ import { callHost } from '../../../runtime/embedded/control/host-file.ts';
 import type { ControlAnswer } from '../../../runtime/embedded/control/server.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
+import { progressOf } from '../core/lanes.ts';
 import { grantedFiles } from './io/environment/granted-files.ts';
 import { type Preview, previewChange } from './io/repository/preview.ts';
 import type { RunView } from '../types.ts';
@@ -38,7 +39,8 @@ export async function answerLiveDiff(
   { task: id, fence }: Readonly<Record<string, unknown>>,
   mask: (text: string) => string,
 ): Promise<ControlAnswer> {
-  const task = tasks.find(({ spec }) => spec.id === id);
+  const found = tasks.find(({ spec }) => spec.id === id);
+  const task = found && progressOf(found, Number(fence));
   const attempt = task?.attempts.at(-1);
   const workspace = task?.state === 'working' || task?.state === 'taking' ? task.workspace : null;
   if (workspace === null || attempt === undefined || attempt.fence !== fence || !existsSync(workspace))

@@ -1,6 +1,6 @@
 /**
- * Generates the `skein.yaml` that `skein init` writes. The file spells out the defaults, so that the user can edit them. Detected
- * checks, and settings that depend on the machine or cost money, are commented out. Does no I/O.
+ * Generates the `skein.yaml` that `skein init` writes. The file spells out the defaults, so that the user can edit them. It also
+ * switches reproductions on. Detected checks, and other settings that depend on the machine or cost money, are commented out. Does no I/O.
  */
 import { stringify } from 'yaml';
 import type { Prepared } from '../../../features/run/index.ts';
@@ -15,7 +15,10 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
   const found = agentsFound[0]?.name ?? 'claude';
   const lines = [
     `# yaml-language-server: $schema=${SCHEMA_PATH}`,
-    '# This file is optional, and as written it changes nothing. Flags and SKEIN_* variables take precedence.',
+    '# This file is optional, and as written it changes only reproduce:. Flags and SKEIN_* variables take precedence.',
+    '',
+    '# A second agent writes tests from each task, without seeing the change. A change that passes them is confirmed.',
+    'reproduce: true # or false, or the agent to use; costs 1 more attempt per task, and 3 at most',
     '',
     '# Skein detects the checks again for each change, so an edited script is tested as edited.',
     '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',
@@ -34,7 +37,6 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '',
     '# More evidence for each change that you ask for.',
     '# evidence: full # runs the tests on every reverted hunk and mutant; costs only time (default: quick)',
-    '# reproduce: true # or an agent: writes failing tests before the fix; costs 1 or 2 more attempts per task',
     '# candidates: 3 # lands the change with the best evidence; costs 3 attempts per task instead of 1',
     '# require: verified # or confirmed, which implies reproduce; a weaker change costs 1 more attempt, then is held',
     '',

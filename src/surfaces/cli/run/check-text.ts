@@ -1,6 +1,6 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
 import type { work } from '../../../core/contracts/index.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/completion.ts';
 import { ruleName } from '../../../core/structures/plain-names.ts';
 import type { CheckReport } from '../../../features/run/index.ts';
 import {
@@ -86,7 +86,8 @@ export function problemMarkdown({ what, details, next }: Problem): string {
 
 function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport, exit: number): string {
   if (verdict === 'empty') return 'no change, so nothing was checked';
-  if (verdict === 'passed') return `passed, ${completionText(verdicts, verifiedBy, newTests, evidence ?? undefined)}`;
+  if (verdict === 'passed')
+    return `passed, ${labelText(completionText(verdicts, verifiedBy, newTests, evidence ?? undefined), evidence ?? undefined)}`;
   if (verdict === 'rejected') return 'rejected';
   return exit === 0 ? 'look at this change' : 'held for review';
 }

@@ -72,7 +72,7 @@ export async function failWithEstimate(ready: PreparedRun, problem: Problem, sur
  * works, only the agents were missing, and the report includes an estimate.
  */
 export async function failUnprepared(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
-  const ready = problem.kind === 'missing' ? await prepareRunFromFlags(flags, surface, true) : null;
+  const ready = problem.kind === 'missing' ? await prepareRunFromFlags(flags, surface, { withoutAgents: true }) : null;
   return ready?.ok === true ? failWithEstimate(ready.value, problem, surface, json) : fail(surface, json, problem);
 }
 

@@ -10,6 +10,7 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
+import { withRunningLanes } from '../../../features/run/projection.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { attemptCountText, attemptRole, isRejected, newlySentBack } from '../../shared/attempt-text.ts';
@@ -60,7 +61,9 @@ export function frame(
   details: Details = { of: () => null, linesMax: 2 * rowsMax },
 ): string[] {
   const { run, tasks, probes } = view;
-  const active = tasks.filter((task) => ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state));
+  const active = tasks
+    .flatMap(withRunningLanes)
+    .filter((task) => ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state));
   const rows = active.map((task) => activeRow(task, now, style, run.spec.evidence?.candidates));
   const shown = rows.slice(0, Math.max(1, rowsMax));
   const lines = [headLine(view, now, style, run.phase === 'draining' ? 'finishing running tasks' : run.phase)];
@@ -267,11 +270,15 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
 }
 
 /** Says how a reproduction attempt ended. One that is not usable does not fail its task. */
-function reproductionNews({ spec }: work.TaskRecord, attempt: work.AttemptRecord, style: Style): string[] {
+function reproductionNews({ spec, reproduction }: work.TaskRecord, attempt: work.AttemptRecord, style: Style): string[] {
   const { agent, outcome, violations, failure } = attempt;
-  const cause = outcome === 'nothing' ? 'it wrote no test' : (violations[0]?.detail ?? failure);
+  const cause =
+    outcome === 'nothing' && reproduction !== undefined && 'missing' in reproduction
+      ? reproduction.missing
+      : (violations[0]?.detail ?? failure);
   if (!['reproduced', 'refused', 'agent-failed', 'nothing'].includes(outcome)) return [];
-  const what = outcome === 'reproduced' ? `${agent} wrote a reproduction` : `no usable reproduction from ${agent}: ${cause}`;
+  const first = outcome === 'reproduced' ? `${agent} wrote a reproduction` : `no usable reproduction from ${agent}: ${cause}`;
+  const what = attempt.isCorrection ? `${agent} ${outcome === 'reproduced' ? 'corrected' : 'kept'} the reproduction` : first;
   return [style.paint('dim', clip(style, `${symbol(style, 'between')} ${clean(`${spec.id}: ${what}`)}`, style.width))];
 }
 

@@ -8,6 +8,7 @@ import { checkLimitTargets } from '../../../features/run/config/limits.ts';
 import { buildRunRequest, type Settings, resolveSettings } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { SkeinFile } from '../../../features/run/config/skein-file.ts';
+import { wantsReproduction } from './reproduce-question.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 
 export interface PreparedRun {
@@ -20,9 +21,13 @@ export interface PreparedRun {
 
 /**
  * Prepares the run. With `withoutAgents`, it ignores the requested agents, so that an estimate is possible even if they are not
- * installed.
+ * installed. With `mayAsk`, it may ask a person whether to write reproductions.
  */
-export async function prepareRunFromFlags(flags: Parsed, surface: Surface, withoutAgents = false): Promise<Outcome<PreparedRun>> {
+export async function prepareRunFromFlags(
+  flags: Parsed,
+  surface: Surface,
+  { withoutAgents = false, mayAsk = false } = {},
+): Promise<Outcome<PreparedRun>> {
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return opened;
   const fleet = opened.value;
@@ -39,7 +44,9 @@ export async function prepareRunFromFlags(flags: Parsed, surface: Surface, witho
   const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
   const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
   if (!request.ok) return request;
-  const prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
+  let prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
+  if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk)))
+    prepared = await fleet.prepare({ ...request.value, reproduce: true });
   if (!prepared.ok) return prepared;
   const { agents, agentsDefined } = request.value;
   const limitCheck = checkLimitTargets(flags, [

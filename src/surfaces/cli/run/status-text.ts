@@ -15,6 +15,7 @@ import { usageLimitText } from '../../shared/usage-limits.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
+import { labelText } from '../../../core/protocol/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 /** The name of the symbol to show for each task state. */
@@ -102,7 +103,7 @@ export function statusText(
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
     { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
-    { text: clean(taskDetailText(task.detail) || (summary.tasks[i]?.completion ?? '')), tone: 'dim' },
+    { text: clean(taskDetailText(task.detail) || labelText(summary.tasks[i]?.completion ?? '', task.evidence)), tone: 'dim' },
   ]);
   lines.push(
     '',
@@ -147,9 +148,11 @@ export function statusText(
       // state is shown instead.
       {
         text:
-          attempt.outcome === 'running' && task.state !== 'working'
-            ? stateText(task)
-            : outcomeText(attempt.outcome, attempt.role),
+          attempt.outcome === 'running' && (attempt.lane ?? task).state !== 'working'
+            ? attempt.lane === undefined
+              ? stateText(task)
+              : 'waiting'
+            : outcomeText(attempt.outcome, attempt.role, attempt.isCorrection),
         tone: isRejected(attempt) ? 'alarm' : 'dim',
       },
       { text: formatAttemptCost(task, attempt) },

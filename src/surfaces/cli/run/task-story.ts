@@ -1,7 +1,7 @@
 /** Tells the history of a task for `skein explain`: a few lines for each attempt, and what people decided in between. */
 import type { work } from '../../../core/contracts/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/completion.ts';
 import { taskDetailText, violationText } from '../../../core/structures/plain-names.ts';
 import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
 import type { ExplanationLine } from '../../../platform/index.ts';
@@ -79,5 +79,5 @@ function attemptResult({ outcome, role, violations, failure }: work.AttemptRecor
 function taskResult(run: string, task: work.TaskRecord): string {
   const { state, detail, commit, verdicts, verifiedBy = [], newTests, evidence } = task;
   if (state !== 'landed') return detail === '' ? stateText(task) : `${stateText(task)}: ${taskDetailText(detail)}`;
-  return `landed on skein/${run} as ${(commit ?? '').slice(0, 9)}: ${completionText(verdicts, verifiedBy, newTests, evidence)}`;
+  return `landed on skein/${run} as ${(commit ?? '').slice(0, 9)}: ${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}`;
 }

@@ -53,7 +53,7 @@ export function traceSession(first: RunView, surface: Surface): (last: RunView) 
 }
 
 function traceTask(root: Span, { spec, state }: work.TaskRecord, attempts: readonly work.AttemptRecord[], runEnd: number): void {
-  const task = startSpan(`task ${spec.id}`, 'internal', root.context, attempts[0]!.startedAt);
+  const task = startSpan(`task ${spec.id}`, 'internal', root.context, Math.min(...attempts.map(({ startedAt }) => startedAt)));
   if (task === null) return;
   task.set({ 'skein.task.id': spec.id, 'skein.task.state': state });
   if (state === 'open' || state === 'failed') task.fail(state, 'the task did not land');

@@ -6,6 +6,7 @@ import type { Static } from 'typebox';
 import { evidenceLines } from '../../../features/run/verdict/evidence-display.ts';
 import { diffMarks } from '../../shared/diff-marks.ts';
 import { fleetTaskLabel } from '../../shared/task-evidence.ts';
+import { labelText } from '../../../core/protocol/completion.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { buildContinuationMessage, type FoundTask, requireFleet } from '../../../operations/index.ts';
 import type { ApiContext } from '../context.ts';
@@ -35,6 +36,7 @@ const FleetTask = Type.Object(
     state: Type.String({ description: 'working, needs-input, held, landed or not-done' }),
     message: Type.String({ description: "The question, why the task is not done, or the agent's last message" }),
     completion: Type.String({ description: 'What shows that the landed work is complete' }),
+    standing: Type.String({ description: 'The same as people read it, starting with the label' }),
     evidence: Type.Array(Text, { description: 'What was measured about the held change, or else about the landed work' }),
     ...LABELLED,
     place: orNull(Place),
@@ -76,6 +78,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
         state: work.state,
         message: work.message,
         completion: verdict?.completion ?? '',
+        standing: labelText(verdict?.completion ?? '', verdict?.evidence),
         evidence: verdict?.evidence === undefined ? [] : evidenceLines(verdict.evidence, 'full'),
         ...fleetTaskLabel(work),
         place: await fleetTaskPlace(context, work),

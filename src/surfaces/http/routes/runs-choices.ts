@@ -6,6 +6,7 @@ import { lstat, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { isSwitchedOff } from '../../../features/run/config/evidence.ts';
 import { resolveSettings, type SkeinFile } from '../../../features/run/config/index.ts';
 import { listTaskFiles } from '../../../features/run/tasks/task-file-candidates.ts';
 import { defaultAllowances } from '../../../platform/default-limits.ts';
@@ -27,6 +28,9 @@ export const CHOICE = {
   file: Type.Optional(Type.String({ description: 'Instead of `task`: a task file, relative to the top of the repository' })),
   agents: Type.Array(Type.String(), { minItems: 1, maxItems: 64, uniqueItems: true, description: 'Names from `skein.yaml`' }),
   costMax: Type.Optional(CostMax),
+  reproduce: Type.Optional(
+    Type.Boolean({ description: 'Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says' }),
+  ),
 };
 export const Choice = Type.Object(CHOICE, { title: 'RunChoice', additionalProperties: false });
 
@@ -36,6 +40,8 @@ export interface Configuration {
   /** The budget that a run gets if the client names none, and the highest that a client may name. In millionths of a USD. */
   readonly costMax: number;
   readonly costDayMax: number | null;
+  /** Undefined if `skein.yaml` does not say. */
+  readonly reproduce: boolean | undefined;
 }
 
 /** Reads `skein.yaml` as `skein run` does. Throws if it is invalid, or if there is no repository. */
@@ -59,6 +65,7 @@ export async function readConfiguration(context: ApiContext): Promise<Configurat
     agents: file.agents ?? {},
     costMax: ceiling === Infinity ? defaultAllowances(null).all.cost! : ceiling,
     costDayMax: costDayMax.value,
+    reproduce: file.reproduce === undefined ? undefined : !isSwitchedOff(file.reproduce),
   };
 }
 
@@ -82,7 +89,7 @@ export function costArguments({ costMax: ceiling }: Configuration, costMax: numb
 /** Validates a choice, and returns the arguments that follow the command's name, and the command's input. */
 export async function choiceArguments(
   context: ApiContext,
-  { task, file, agents, costMax }: Static<typeof Choice>,
+  { task, file, agents, costMax, reproduce }: Static<typeof Choice>,
 ): Promise<{ readonly args: readonly string[]; readonly stdin: string }> {
   if ((task === undefined) === (file === undefined)) throw new ApiError(422, 'invalid-request', 'give either "task" or "file"');
   const configuration = await readConfiguration(context);
@@ -94,6 +101,9 @@ export async function choiceArguments(
     throw new ApiError(422, 'invalid-request', `skein.yaml defines no agent ${JSON.stringify(unknown)}`, { next });
   }
   const flags = [...agents.map((name) => `--agent=${name}`), ...costArguments(configuration, costMax)];
+  // The file may name the agent that writes reproductions, which the flag would replace.
+  if (reproduce !== undefined && reproduce !== configuration.reproduce)
+    flags.push(reproduce ? '--reproduce=true' : '--no-reproduce');
   // Like a task from `-m`, a written task is a new request each time, so it is never skipped as done.
   if (task !== undefined) return { args: [...flags, '--rerun', '--', '-'], stdin: encodeTasks([task.toWellFormed()]) };
   return { args: [...flags, '--', await taskFilePath(configuration.repository, file!)], stdin: '' };

@@ -10,7 +10,7 @@ import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
 import { runCost } from '../../../features/run/projection.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/completion.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { attemptRole } from '../../shared/attempt-text.ts';
 import { iso } from '../../shared/summary.ts';
@@ -172,7 +172,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
 /** The label of a landed task, or what a task in progress is doing for its evidence. `planned` is the number of candidates. */
 function cardNote(task: work.TaskRecord, planned: number | undefined): string {
   const { state, attempts, verdicts, verifiedBy = [], newTests, evidence } = task;
-  if (state === 'landed') return completionText(verdicts, verifiedBy, newTests, evidence);
+  if (state === 'landed') return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
   const last = attempts.at(-1);
   const candidate = last?.outcome === 'running' && last.isCandidate === true ? attemptRole(last, attempts, planned) : '';
   return [candidate, evidenceStepText(task)].filter((text) => text !== '').join(': ');

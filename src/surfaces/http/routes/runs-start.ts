@@ -30,7 +30,7 @@ const Plan = Type.Object(
     costMax: orNull(Usd),
     isDefaultLimit: Type.Boolean({ description: 'The default limit counts only the costs that agents report or declare' }),
     attemptsMax: Type.Integer({ description: 'Failed attempts after which a task is given up' }),
-    reproduce: Type.Boolean({ description: 'A separate attempt first writes failing tests for each task' }),
+    reproduce: Type.Boolean({ description: 'A separate attempt writes tests from each task' }),
     candidates: Type.Integer({ description: 'Attempts that compete for each task' }),
     agentsAtOnce: Count,
     sandbox: Text,
@@ -53,16 +53,17 @@ export const RUN_START_ROUTES: readonly Route[] = [
         filesTotal: Count,
         costMax: Usd,
         costDayMax: orNull(Usd),
+        reproduce: Type.Boolean({ description: 'Whether to suggest a reproduction: true unless `skein.yaml` switches it off' }),
       },
       { title: 'RunOptions' },
     ),
     async handle({ context }) {
       const configuration = await readConfiguration(context);
       requireAgents(configuration);
-      const { repository, costMax, costDayMax } = configuration;
+      const { repository, costMax, costDayMax, reproduce = true } = configuration;
       const agents = Object.entries(configuration.agents).map(([name, { description = '' }]) => ({ name, description }));
       const files = await listTaskFiles(repository);
-      return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, costMax, costDayMax };
+      return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, costMax, costDayMax, reproduce };
     },
   }),
   route({

@@ -6,7 +6,7 @@
  */
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { runCost, runningUsage } from '../../../features/run/projection.ts';
+import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../features/run/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { reproductionPatch } from '../../../features/run/history/reproduction-patch.ts';
@@ -207,10 +207,11 @@ export const RUN_ROUTES: readonly Route[] = [
         messages: summary.messages ?? [],
         next: summary.next ?? '',
         attempts: summary.attempts.map(
-          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
+          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
             // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
             // `said` is the agent's last message, and `fence` is the attempt's number.
-            const record = task.attempts[i]!;
+            const record = task.attempts.find((each) => each.fence === fence)!;
+            const progress = progressOf(task, fence);
             const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
             const checkResults = {
@@ -228,7 +229,7 @@ export const RUN_ROUTES: readonly Route[] = [
               evidence: attemptEvidenceLines(task, record),
               startedAt,
               durationMs,
-              cost: (task.state === 'working' && i === task.attempts.length - 1 ? runningUsage(view, task)?.cost : null) ?? cost,
+              cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
               ...estimateFlag([rest]),
               change,
               filesTotal,
@@ -259,7 +260,8 @@ async function readReproduction(
   return {
     author: task.reproduction?.author ?? '',
     ...('patch' in found ? { tests: found.patch, omitted: null } : { tests: '', omitted: found.omitted }),
-    failure: isHeldForReproduction(summary) ? (task.evidence?.reproduction?.detail ?? '') : '',
+    failure:
+      isHeldForReproduction(summary) && task.evidence?.reproduction?.status === 'fails' ? task.evidence.reproduction.detail : '',
   };
 }
 
@@ -291,7 +293,10 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
-  const usages = [...Object.values(view.run.used ?? {}), ...view.tasks.flatMap((task) => runningUsage(view, task) ?? [])];
+  const usages = [
+    ...Object.values(view.run.used ?? {}),
+    ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
+  ];
   const next = nextCommands(summary, states, places.counts.onlyOnRunBranch);
   // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
   const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));

@@ -32,6 +32,7 @@ class World {
   changes = new Map();
   actor = new WorkActor();
   now = 0;
+  mostAtOnce = 0;
   effects = {
     put: (table, key, value) => this.records.set(`${table}/${key}`, { table, key, value: JSON.parse(canonicalJson(value)) }),
     perform: (key, activity) => this.flights.set(key, { activity: JSON.parse(canonicalJson(activity)), isCancelled: false }),
@@ -54,12 +55,14 @@ class World {
         reproduce: reproduce
           ? this.pick([
               { agent: null, reserved: false },
-              { agent: 'qa', reserved: true },
+              { agent: null, reserved: false, corrects: true },
+              { agent: 'qa', reserved: true, corrects: true },
             ])
           : undefined,
       }),
     );
-    this.limits = { agentsMax: 2, checksMax: 2, attemptsMax: this.pick([1, 2, 3]), wallTime: 1e12, costMax: null };
+    const costMax = isCalm ? null : this.pick([null, null, 7]);
+    this.limits = { agentsMax: this.pick([2, 3, 12]), checksMax: 2, attemptsMax: this.pick([1, 2, 3]), wallTime: 1e12, costMax };
     const agents = [agent('a'), agent('b'), ...(this.evidence.reproduce?.reserved ? [agent('qa')] : [])];
     const reviewer = this.random.chance(0.3) ? { reviewer: agent('reviewer') } : {};
     const place = {
@@ -99,16 +102,30 @@ class World {
 
   handle(input) {
     this.actor.handle(input, { now: (this.now += 1e6) }, this.effects);
+    const agents = [...this.flights.values()].flatMap(({ activity }) => (activity.name === 'work.agent' ? activity.payload : []));
+    this.mostAtOnce = Math.max(this.mostAtOnce, agents.length);
+    expect(agents.length).toBeLessThanOrEqual(this.limits.agentsMax);
+    expect(new Set(agents.map(({ workspace }) => workspace)).size).toBe(agents.length);
+    expect(this.view.run.spent + agents.length).toBeLessThanOrEqual(this.limits.costMax ?? Infinity);
+    if (this.view.run.endedAt !== null) expect(agents).toEqual([]);
   }
 
   run() {
-    for (let step = 0; this.view.run.endedAt === null; step += 1) {
+    for (let step = 0; this.view.run.endedAt === null || this.resume(); step += 1) {
       if (step > 2000) throw new Error('the run does not end');
       if (!this.isCalm && step < 150 && this.random.chance(0.08)) this.disturb(step);
       if (this.flights.size === 0) this.handle({ kind: 'timer', key: 'again' });
       else this.complete(this.pick([...this.flights.keys()]));
     }
     return this;
+  }
+
+  /** Resumes a run that a person stopped or that has spent its budget, and returns whether it did. */
+  resume() {
+    if (!['killed', 'drained', 'budget'].includes(this.view.run.reason)) return false;
+    if (this.view.run.reason === 'budget') this.limits = { ...this.limits, costMax: null };
+    this.send(work.ResumeIntent, { limits: this.limits });
+    return true;
   }
 
   complete(key) {
@@ -129,16 +146,15 @@ class World {
 
   disturb(step) {
     const task = this.pick(this.view.tasks);
-    const action = this.pick(['restart', 'usage', 'usage', 'reply', 'decide', 'decide']);
+    const action = this.pick(['restart', 'usage', 'usage', 'reply', 'decide', 'decide', 'stop', 'cancel']);
+    if (action === 'stop') this.send(this.pick([work.KillIntent, work.DrainIntent]), {});
+    if (action === 'cancel' && this.random.chance(0.3)) this.send(work.CancelTaskIntent, { task: task.spec.id, by: 'p' });
     if (action === 'restart') (this.actor = new WorkActor()).load(this.records.values(), this.now, this.effects);
     if (action === 'usage')
-      this.send(work.UsageIntent, {
-        task: task.spec.id,
-        fence: task.fence,
-        cost: 0,
-        tokens: 1,
-        session: task.attempts.at(-1)?.role ?? 'fix',
-      });
+      for (const { activity } of [...this.flights.values()].filter((flight) => flight.activity.name === 'work.agent')) {
+        const { task: spec, fence, role = 'fix', workspace } = activity.payload;
+        this.send(work.UsageIntent, { task: spec.id, fence, cost: 0, tokens: 1, session: `${role} in ${workspace}` });
+      }
     if (action === 'reply') this.send(work.ReplyIntent, { task: task.spec.id, id: `r${step}`, by: 'p', text: `reply ${step}` });
     if (action === 'decide')
       this.send(work.ReviewIntent, {
@@ -152,13 +168,19 @@ class World {
 
   answer({ name, payload }) {
     const id = `${payload.task?.id ?? payload.task}/${payload.fence}`;
-    const tests = { author: 'x', files: blob('tests'), paths: [], command: null, expect: null };
+    const tests = {
+      author: payload.reproductionBy ?? payload.agent,
+      files: blob(this.pick(['tests', id])),
+      paths: [],
+      command: null,
+      expect: null,
+    };
     const agentResult = { exitCode: 0, ended: 'exit', cost: null, tokens: null, durationMs: 1, tail: '', touched: [] };
     switch (name) {
       case 'work.baseline':
         return { verdicts: [], blob: blob('baseline'), unstable: [], serial: false, notes: [] };
       case 'work.workspace':
-        return { path: '/w', applied: payload.from !== null || payload.draft !== undefined, ms: 1 };
+        return { path: payload.follows ?? payload.task, applied: payload.from !== null || payload.draft !== undefined, ms: 1 };
       case 'work.agent':
         this.prompts.push(payload);
         // After its round, a task pays for another attempt only to answer feedback, or if no candidate is left to try.
@@ -166,7 +188,7 @@ class World {
           const { round, attempts } = this.view.tasks.find(({ spec }) => spec.id === payload.task.id);
           if (round == null) expect(attempts.filter(({ outcome }) => outcome === 'candidate')).toEqual([]);
         }
-        return { ...agentResult, session: payload.role ?? 'fix' };
+        return { ...agentResult, session: `${payload.role ?? 'fix'} in ${payload.workspace}` };
       case 'work.review':
         return { ...agentResult, session: null, hold: null };
       case 'work.take': {
@@ -181,7 +203,7 @@ class World {
         const passed = { closed: [], more: 0, violations: [], failure: '' };
         if (payload.reproduction === undefined) return passed;
         return this.random.chance(0.7)
-          ? { ...passed, reproduction: tests }
+          ? { ...passed, reproduction: { ...tests, ...(payload.corrects && { correction: { diff: '', concerns: [] } }) } }
           : { ...passed, violations: [{ rule: 'not-reproduced', detail: 'x' }], failure: 'from the reproduction' };
       }
       case 'work.compose':
@@ -208,9 +230,20 @@ class World {
     if (quality === 'breaks') return { ...result, violations: [{ rule: 'test-failed', detail: 't' }], failure: 'from a fix' };
     const verified = quality === 'untested' ? {} : { verifiedBy: ['t'] };
     if (evidence === undefined) return { ...result, ...verified };
-    const failing = quality === 'incomplete' ? ['r'] : [];
+    const { correction } = evidence.reproduction ?? {};
+    const failing = quality === 'incomplete' && correction === undefined ? ['r'] : [];
     const status = failing.length > 0 ? 'fails' : 'passes';
-    const reproduction = { status, author: 'x', paths: [], total: 1, tests: ['r'], failed: failing.length, failing, detail: '' };
+    const reproduction = {
+      status,
+      author: 'x',
+      paths: [],
+      total: 1,
+      tests: ['r'],
+      failed: failing.length,
+      failing,
+      detail: '',
+      ...(correction && { correction }),
+    };
     const hunks = quality === 'good' ? TRIALS : { ...TRIALS, caught: 0, survived: 1 };
     return {
       ...result,
@@ -224,19 +257,27 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
   for (const {
     role,
     session,
+    workspace,
     failures,
     agent: { name },
   } of prompts) {
-    expect([null, role ?? 'fix']).toContain(session);
+    // A program finds its session only in the directory in which it began.
+    expect([null, `${role ?? 'fix'} in ${workspace}`]).toContain(session);
     expect(failures.join()).not.toContain(role === undefined ? 'from the reproduction' : 'from a fix');
     if (evidence.reproduce?.reserved) expect(name === 'qa').toBe(role === 'reproduction');
   }
   expect(view.run.spent).toBe(
     ledger.reduce((sum, { kind, cost, declared }) => sum + (kind === 'cost' ? (cost ?? declared) : 0), 0),
   );
+  const charged = ledger.flatMap(({ kind, task, fence }) => (kind === 'cost' && task !== undefined ? `${task}/${fence}` : []));
+  expect(new Set(charged).size).toBe(charged.length);
+  expect(charged).toEqual(expect.arrayContaining(prompts.map(({ task, fence }) => `${task.id}/${fence}`)));
   for (const task of view.tasks) {
     const last = task.attempts.at(-1);
-    expect(task.attempts.filter(({ outcome }) => outcome === 'running' || outcome === 'candidate')).toEqual([]);
+    expect(task.attempts.filter(({ outcome, lane }) => outcome === 'running' || outcome === 'candidate' || lane)).toEqual([]);
+    expect(
+      task.attempts.filter(({ isCorrection, outcome }) => isCorrection && outcome !== 'interrupted').length,
+    ).toBeLessThanOrEqual(Number(evidence.reproduce?.corrects === true));
     if (task.state !== 'landed' && task.state !== 'held') continue;
     expect([last.outcome, last.role, changes.get(last.change) === 'breaks']).toEqual([task.state, undefined, false]);
     if (task.state === 'held' || last.approval !== undefined) continue;
@@ -244,8 +285,10 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
     expect(
       { confirmed: ['confirmed'], verified: ['confirmed', 'verified'] }[evidence.require] ?? [task.evidence.label],
     ).toContain(task.evidence.label);
-    for (const { fence } of task.messages ?? [])
-      if (task.hasNewReply !== true && task.follows === undefined) expect(fence ?? 0).toBeLessThanOrEqual(last.fence);
+    // The change that landed has seen every reply, unless a follow-up took that over.
+    const { conversation = '' } = prompts.find((prompt) => prompt.task.id === task.spec.id && prompt.fence === last.fence);
+    const hasFollowUp = view.tasks.some(({ spec }) => spec.needs.includes(task.spec.id));
+    if (!hasFollowUp) for (const { text } of task.messages ?? []) expect(conversation).toContain(text);
   }
 }
 
@@ -257,15 +300,26 @@ describe('a run with evidence settings', () => {
       const { candidates = 1, reproduce } = world.evidence;
       const { attemptsMax } = world.limits;
       for (const task of world.view.tasks) {
+        if (reproduce !== undefined) expect(task.attempts.find(({ fence }) => fence === 1).role).toBe('reproduction');
         const qualities = task.attempts.flatMap(({ change }) => world.changes.get(change) ?? []);
         expect(task.attempts.length - qualities.length).toBeLessThanOrEqual(
-          reproduce === undefined ? 0 : Math.min(2, attemptsMax),
+          reproduce === undefined ? 0 : Math.min(2, attemptsMax) + Number(reproduce.corrects === true),
         );
         expect(qualities.length).toBeGreaterThanOrEqual(candidates);
         expect(qualities.length).toBeLessThanOrEqual(candidates + attemptsMax - 1);
         expect(task.state === 'open').toBe(qualities.every((quality) => quality === 'breaks'));
         if (qualities.includes('good') && task.reproduction?.files !== undefined) expect(task.evidence.label).toBe('confirmed');
       }
+    }
+  });
+
+  it('starts all agents of a task before any has ended, if the limit allows it', () => {
+    for (let seed = 0; seed < 40; seed += 1) {
+      const world = new World(`calm ${seed}`, true);
+      const next = () => [...world.flights].find(([, { activity }]) => activity.name !== 'work.agent')?.[0];
+      while (next() !== undefined) world.complete(next());
+      const { candidates = 1, reproduce } = world.evidence;
+      expect(world.mostAtOnce).toBe(Math.min(world.limits.agentsMax, 2 * (candidates + Number(reproduce !== undefined))));
     }
   });
 

@@ -57,7 +57,7 @@ describe('--candidates', () => {
       '--max-attempts=1',
       '--evidence=off',
     );
-    expect(outcomes).toEqual(['reproduced', 'outscored', 'held']);
+    expect(outcomes).toEqual(['reproduced', 'outscored', 'held', 'nothing']);
   });
 
   it('counts the round as one attempt if every candidate fails', async () => {
@@ -94,18 +94,17 @@ describe('--require', () => {
     expect([code, outcomes, task.needsReview[0].kind]).toEqual([1, ['sent-back', 'held'], 'weak-evidence']);
   });
 
-  it('names an untested edit to the agent, and confirms the change without it', async () => {
+  it('confirms a change with an untested edit, and names that edit to the reviewer', async () => {
     const top = project({ 'billing.js': 'export const refund = (paid, used) => paid - used;\n' });
     const agent = scripted(
       top,
       'agent',
       REPRODUCTION,
       `${FIX}sed -i.old 's/paid - used/used - paid/' billing.js; rm billing.js.old`,
-      'git checkout -q billing.js',
     );
-    const { task, outcomes } = await run(top, '--agent', agent.command, '--require', 'confirmed');
-    expect([task.evidence.label, outcomes]).toEqual(['confirmed', ['reproduced', 'sent-back', 'landed']]);
-    expect(agent.prompts()[2]).toContain('no test notices the change to billing.js:1');
+    const { task, outcomes } = await run(top, '--agent', agent.command, '--require', 'confirmed', '--evidence=full');
+    expect([task.evidence.label, outcomes]).toEqual(['confirmed', ['reproduced', 'landed']]);
+    expect(task.evidence.hunks.survivors).toEqual([{ path: 'billing.js', from: 1, to: 1 }]);
   });
 
   it('does not pay for a retry that cannot earn the label', async () => {

@@ -50,8 +50,12 @@ export function scripted(top: string, name: string, ...scripts: string[]) {
   return { command: path, prompts: () => readFileSync(`${path}.log`, 'utf8').split('\0').slice(0, -1) };
 }
 
+export const manifest = (fields: object) => write('skein-reproduction.json', `${JSON.stringify(fields)}\n`);
+
+/** Attempts take turns unless `args` has `--max-agents`, because a scripted agent counts its starts. */
 export async function run(top: string, ...args: string[]) {
-  const { code, document, err } = await skein(top, ['run', '-m', TASK, '--no-sandbox', ...args]).ended;
+  const inTurn = args.includes('--max-agents') ? [] : ['--max-agents=1'];
+  const { code, document, err } = await skein(top, ['run', '-m', TASK, '--no-sandbox', ...inTurn, ...args]).ended;
   if (document.tasks === undefined) throw new Error(err + JSON.stringify(document));
   const task = document.tasks[0]!;
   const outcomes = task.attempts.toSorted((a, b) => a.fence - b.fence).map(({ outcome }) => outcome);

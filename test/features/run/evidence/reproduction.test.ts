@@ -7,6 +7,7 @@ import {
   BREAKING_FIX,
   FIX,
   INCOMPLETE_FIX,
+  manifest,
   OWN_TEST,
   project,
   REPRODUCTION,
@@ -18,7 +19,6 @@ import {
 } from './project.ts';
 
 const landedFiles = (top) => git(top, 'diff', '--name-only', 'main', 'skein/1').split('\n');
-const manifest = (fields) => write('skein-reproduction.json', `${JSON.stringify(fields)}\n`);
 
 describe('--reproduce', () => {
   it('sends an incomplete fix back, confirms the complete one, and lands the reproduction', async () => {
@@ -57,7 +57,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       'off',
     );
 
-    expect([code, task.state, outcomes]).toEqual([1, 'held', ['reproduced', 'held', 'refused']]);
+    expect([code, task.state, outcomes]).toEqual([1, 'held', ['reproduced', 'held', 'refused', 'nothing']]);
     expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining('spaces') }]);
     expect((await skein(top, ['approve', task.id]).ended).code).toBe(0);
     expect(landedFiles(top)).toEqual(['parse.js']);
@@ -74,14 +74,14 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       'echo The task does not mention spaces. Should I follow it or the tests?',
     );
     const { task } = await run(top, '--agent', agent.command, '--reproduce', '--max-attempts', '9', '--evidence', 'off');
-    expect([task.state, agent.prompts().length]).toEqual(['held', 3]);
+    expect(task.state).toBe('held');
+    expect(agent.prompts().slice(3)).toEqual([expect.stringContaining('Either the change is wrong, or a test has a mistake')]);
   });
 
   it.each([
     ['passes already', testOf('blank.test.js', ['digits', '7', 7]), 'none of its tests fails'],
     ['is not in a test file', write('try.js', 'throw new Error();\n'), 'try.js is not a test file'],
-    ['has a syntax error', write('blank.test.js', 'test(\n'), 'do not compile or load'],
-    ['misspells a name', REPRODUCTION.replace("parse('')", "prase('')"), 'prase is missing'],
+    ['lists a requirement without a test', REPRODUCTION + manifest({ requirements: [{ text: 'x' }] }), 'needs "tests"'],
     ['fails otherwise than it says', REPRODUCTION + manifest({ expect: 'RangeError' }), 'expected text "RangeError"'],
     ['has a broken manifest', REPRODUCTION + write('skein-reproduction.json', '{\n'), 'not valid JSON'],
   ])('refuses a reproduction that %s, and goes on without one', async (_, script, why) => {
@@ -128,6 +128,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(outcomes).toEqual(['refused', 'reproduced', 'landed']);
     expect(agent.prompts()[1]).toContain('none of its tests fails');
     expect([task.verified, landedFiles(top)]).toEqual([true, ['blank.test.js', 'parse.js']]);
+    expect(task.evidence.reproduction.notRunByChecks).toEqual(['blank.test.js']);
   });
 
   it('accepts tests that do not load because the task asks for a new name', async () => {
@@ -144,6 +145,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       'run',
       '-m',
       'Add isBlank()',
+      '--max-agents=1',
       '--no-sandbox',
       '--agent',
       agent.command,
@@ -201,6 +203,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       '--max-attempts=1',
       '--evidence=off',
       '--pass-env=API_TOKEN',
+      '--max-agents=1',
     ];
     const { document, out } = await skein(top, args, { API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6' }).ended;
     expect(document.tasks[0].evidence.reproduction.detail).toContain('API_TOKEN');

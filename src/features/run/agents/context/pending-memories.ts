@@ -83,7 +83,8 @@ export function pendingMemoryAction(
     return proposingAttempt.outcome === 'held' ? 'wait' : 'drop';
   }
   // Follow the chain of continued attempts to its end. If there is none yet, the next attempt has still to start.
-  const last = [proposingAttempt, ...later].find((attempt) => !isContinued(attempt));
+  const sequels = later.filter(({ role, isEarly, slot }) => role === undefined && !isEarly && slot === proposingAttempt.slot);
+  const last = [proposingAttempt, ...sequels].find((attempt) => !isContinued(attempt));
   if (last?.outcome === 'landed') return 'learn';
   if (last !== undefined && isContender(last)) return 'wait';
   return task.state !== 'failed' && ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')

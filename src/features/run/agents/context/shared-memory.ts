@@ -146,8 +146,9 @@ export class SharedMemory {
   async #recallForTask(payload: work.AgentPayload): Promise<MemoryNote[]> {
     const { places, repository, run, view } = this.#options;
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
-    const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
-    const before = earlier.at(-1);
+    const earlier = task?.attempts.filter(({ fence, lane }) => fence < payload.fence && lane === undefined) ?? [];
+    const isEarly = task?.attempts.some((attempt) => attempt.fence === payload.fence && attempt.isEarly) === true;
+    const before = isEarly ? undefined : earlier.at(-1);
     // This attempt was meant to continue the previous one, but that attempt's edits no longer apply, so it starts afresh. Drop
     // the proposals that came with those edits.
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))

@@ -9,6 +9,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
 import { mergeText } from '../../delivery/core/merges.ts';
 import { isQuestion } from '../../../../core/protocol/questions.ts';
+import { withRunningLanes } from '../../core/lanes.ts';
 import { ATTEMPTS_MAX } from '../../core/record-size.ts';
 import { isBusy, isContender } from '../../core/records.ts';
 import { taskRivals } from './rivals.ts';
@@ -56,7 +57,11 @@ export function replyRejectionReason(
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
   // Edits are refused while the task is in progress. They are also refused if the task has moved on since they were made, which
   // shows in `step`, its count of activities.
-  const isInProgress = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
+  const isInProgress =
+    withRunningLanes(task).some(isBusy) ||
+    state === 'landing' ||
+    (task.edit != null && state !== 'open') ||
+    task.workspace !== null;
   return edit !== undefined && (isInProgress || edit.step !== task.step)
     ? `${name} is being worked on, so it cannot take edits now`
     : null;
@@ -85,7 +90,7 @@ export function withMessage(task: work.TaskRecord, message: work.TaskMessage): w
 /** Marks all unread replies as received by the current attempt. A message that already has a `fence` keeps it. */
 export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
   if (task.messages === undefined) return task;
-  return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.fence, ...one })) };
+  return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.attempts.at(-1)!.fence, ...one })) };
 }
 
 /**
@@ -131,7 +136,7 @@ export function conversationText(task: work.TaskRecord): string | null {
       ? `${mergeInstructions}\n\n`
       : follows === undefined
         ? ''
-        : 'The task itself is done, and its change is committed. ';
+        : 'A change for this task is committed, and is in your files. ';
   return [
     `${introduction}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
     ...parts,

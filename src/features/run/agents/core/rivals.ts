@@ -144,7 +144,7 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   return attempts.map((attempt, i) => {
     if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i))
       return attempt;
-    if (isContender(attempt)) return attempt;
+    if (isContender(attempt) || attempt.lane !== undefined) return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
     // Keep the failure texts of the last attempts that were not interrupted, because the next attempt is shown them. Interrupted

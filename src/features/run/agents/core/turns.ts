@@ -1,12 +1,18 @@
 /**
- * Decides which attempts a task gets before its ordinary ones, if the run's evidence settings ask for any: first a reproduction,
- * and then a round of candidates. Candidates take turns from the same base commit, like the rivals of a goal (rivals.ts).
+ * Decides which attempts a task gets besides its ordinary ones, if the run's evidence settings ask for any: first a reproduction,
+ * then a round of candidates, and at most one correction of the reproduction. Candidates take turns from the same base commit, like
+ * the rivals of a goal (rivals.ts), but their agents may start early (core/lanes.ts).
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { earlyAttempts } from '../../core/lanes.ts';
 import { type AttemptChoice, chooseNextAttempt } from './rivals.ts';
 
-/** A first try, and one correction with the reason why it was not usable. */
+/** A first try, and a second with the reason why the first was not usable. */
 const REPRODUCTION_TRIES_MAX = 2;
+/** An early attempt that is interrupted starts early once more. After that it waits for its turn. */
+const EARLY_STARTS_MAX = 2;
+
+type Agents = readonly work.AgentSpec[];
 
 /** Whether the task's changes get the full checks and their evidence before they are queued for landing. */
 export function isAssessed({ spec: { evidence } }: work.RunRecord, { spec, merge }: work.TaskRecord): boolean {
@@ -15,13 +21,9 @@ export function isAssessed({ spec: { evidence } }: work.RunRecord, { spec, merge
 }
 
 /** Returns the task's next reproduction or candidate attempt, or null if an ordinary one is due. `agents` may do the task. */
-export function evidenceTurn(
-  run: work.RunRecord,
-  agents: readonly work.AgentSpec[],
-  task: work.TaskRecord,
-): AttemptChoice | null {
-  // A follow-up continues a task that is already done, and a person's edits need no agent.
-  if (!isAssessed(run, task) || task.follows !== undefined || task.edit != null) return null;
+export function evidenceTurn(run: work.RunRecord, agents: Agents, task: work.TaskRecord): AttemptChoice | null {
+  if (!takesTurns(run, task)) return null;
+  if (task.correcting !== undefined) return { agent: task.reproduction!.author, tier: 2, again: null, role: 'reproduction' };
   const ordinary = chooseNextAttempt(agents, task);
   if (task.round != null) {
     // If the agent whose turn it is has been halted, another takes the turn.
@@ -29,16 +31,55 @@ export function evidenceTurn(
     const agent = agents.some(({ name }) => name === due) ? due : (ordinary?.agent ?? due);
     return { agent, tier: 1, again: null, round: task.round };
   }
-  if (ordinary === null || task.attempts.some(({ role }) => role === undefined)) return null;
+  if (ordinary === null || hasStartedChange(task)) return null;
   const { reproduce, candidates } = run.spec.evidence!;
   if (reproduce !== undefined && task.reproduction === undefined) {
     const agent = reproduce.agent ?? task.attempts.at(-1)?.agent ?? ordinary.agent;
     return { agent, tier: failedReproductions(task) === 0 ? 1 : 2, again: null, role: 'reproduction' };
   }
   if (candidates === undefined) return null;
-  const names = task.spec.agent === null ? agents.flatMap(({ name, only }) => (only === null ? [name] : [])) : [ordinary.agent];
-  const left = Array.from({ length: candidates }, (_, turn) => names[(task.order + turn) % names.length]!);
-  return { agent: left[0]!, tier: 1, again: null, round: { base: null, left, since: task.fence } };
+  const round = newRound(run, agents, task);
+  return { agent: round.left[0]!, tier: 1, again: null, round };
+}
+
+/** Returns how many more attempts could run beside the one that the task is following, or is about to start. */
+export function earlyTurnCount(run: work.RunRecord, task: work.TaskRecord): number {
+  if (!takesTurns(run, task) || task.hasNewReply === true || task.cancelledBy !== undefined) return 0;
+  if (task.round == null && hasStartedChange(task)) return 0;
+  const { reproduce, candidates = 1 } = run.spec.evidence!;
+  if (task.attempts.filter(({ isEarly }) => isEarly === true).length >= EARLY_STARTS_MAX * candidates) return 0;
+  const isReproducing = reproduce !== undefined && task.reproduction === undefined;
+  const turns = (task.round?.left.length ?? candidates) - Number(!isReproducing);
+  return Math.max(0, turns - earlyAttempts(task).length);
+}
+
+/** Returns the agent of the first candidate that has not started, or undefined if the run has no candidates. */
+export function nextCandidateAgent(run: work.RunRecord, agents: Agents, task: work.TaskRecord): string | undefined {
+  if (run.spec.evidence?.candidates === undefined) return undefined;
+  const turns = task.round?.left.slice(1) ?? newRound(run, agents, task).left;
+  return earlyAttempts(task).reduce((left, { agent }) => withoutTurn(left, agent), turns)[0];
+}
+
+/** Returns the task's round, in which it is now the turn of this early candidate. */
+export function roundWith(
+  run: work.RunRecord,
+  agents: Agents,
+  task: work.TaskRecord,
+  { agent, base }: work.AttemptRecord,
+): work.RivalRound {
+  const round = task.round ?? newRound(run, agents, task);
+  return { ...round, base, left: [agent, ...withoutTurn(round.left, agent)] };
+}
+
+/** Whether the task has followed an attempt at the change itself. An early attempt that was interrupted does not count. */
+export function hasStartedChange({ attempts }: work.TaskRecord): boolean {
+  return attempts.some(
+    ({ role, lane, isEarly, outcome }) => role === undefined && lane === undefined && !(isEarly && outcome === 'interrupted'),
+  );
+}
+
+export function replyCount({ messages = [] }: work.TaskRecord): number {
+  return messages.filter(({ from }) => from === 'person').length;
 }
 
 /** Whether the task's candidates are being tried. */
@@ -50,9 +91,37 @@ export function mayRetryReproduction(run: work.RunRecord, task: work.TaskRecord)
   return failedReproductions(task) < Math.min(REPRODUCTION_TRIES_MAX, run.spec.limits.attemptsMax);
 }
 
+/** Whether the author of the task's reproduction may still be shown a failure, in order to correct a mistake in it. */
+export function mayCorrectReproduction(run: work.RunRecord, task: work.TaskRecord): boolean {
+  const wasOffered = task.correcting !== undefined || task.attempts.some(({ isCorrection }) => isCorrection === true);
+  return run.spec.evidence?.reproduce?.corrects === true && usableReproduction(task) !== undefined && !wasOffered;
+}
+
+/** Whether the attempt was assessed with the task's reproduction before that was corrected. */
+export function isOutdated(task: work.TaskRecord, { assessment }: work.AttemptRecord): boolean {
+  const result = assessment?.measured?.reproduction;
+  return usableReproduction(task)?.correction !== undefined && result?.status === 'fails' && result.correction === undefined;
+}
+
 /** Returns the task's reproduction, or undefined if it has no usable one. */
 export function usableReproduction({ reproduction }: work.TaskRecord): work.Reproduction | undefined {
   return reproduction === undefined || 'missing' in reproduction ? undefined : reproduction;
+}
+
+/** A follow-up continues a task that has landed, and a person's edits need no agent. */
+function takesTurns(run: work.RunRecord, task: work.TaskRecord): boolean {
+  return isAssessed(run, task) && task.follows === undefined && task.edit == null;
+}
+
+function newRound(run: work.RunRecord, agents: Agents, task: work.TaskRecord): work.RivalRound {
+  const names = task.spec.agent === null ? agents.flatMap(({ name, only }) => (only === null ? [name] : [])) : [task.spec.agent];
+  const left = Array.from({ length: run.spec.evidence!.candidates! }, (_, turn) => names[(task.order + turn) % names.length]!);
+  return { base: null, left, since: task.fence };
+}
+
+/** Removes the agent's next turn, or the first turn if the agent has none. */
+function withoutTurn(turns: readonly string[], agent: string): readonly string[] {
+  return turns.toSpliced(Math.max(0, turns.indexOf(agent)), 1);
 }
 
 function failedReproductions({ attempts }: work.TaskRecord): number {

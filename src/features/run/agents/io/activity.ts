@@ -41,9 +41,6 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
     const removeTempDirectories = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
     const releaseTemp = ownTemporaryDirectory(temp); // it gets a copy of the task's attachments
     await removeTempDirectories(); // remove leftovers of a crashed attempt
-    // A task's reproduction is finished once another agent starts, so nothing resumes its conversation any more.
-    if (payload.role === undefined && dependencies.privateState !== undefined)
-      await removeTree(dependencies.privateState(payload));
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     // Without the full sandbox, the agent could modify the user's own repository. Any such changes are reported in `touched`.
@@ -201,7 +198,10 @@ function withRemedy(
   return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 300)} (${remedy})`) };
 }
 
-/** Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace, with `<task>.reproduction` as the name for a reproduction. This uses no tokens. */
+/**
+ * Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. The name for a reproduction is
+ * `<task>.reproduction`, and for its correction `<task>.correction`. This uses no tokens.
+ */
 async function applyRecording(
   payload: work.AgentPayload,
   io: ActivityIo,
@@ -209,7 +209,8 @@ async function applyRecording(
   temp: string,
 ): Promise<AgentOutcome> {
   const directory = payload.agent.argv[1] ?? '';
-  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-') + (payload.role === 'reproduction' ? '.reproduction' : '');
+  const suffix = payload.isCorrection ? '.correction' : payload.role === 'reproduction' ? '.reproduction' : '';
+  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-') + suffix;
   const attempt = payload.failures.length + 1;
   const noUsage = { cost: 0, tokens: null, session: null } as const;
   for (const file of [`${name}.${attempt}.patch`, `${name}.patch`]) {
@@ -230,7 +231,8 @@ async function applyRecording(
     return { ...noUsage, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
   }
   const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
-  return { ...noUsage, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
+  // An author need not correct anything.
+  return { ...noUsage, exitCode: payload.isCorrection ? 0 : 1, ended: 'exit', durationMs: 0, tail, output: null };
 }
 
 /**

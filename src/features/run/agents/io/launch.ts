@@ -220,7 +220,7 @@ function commandValues(
   attachments: string,
 ): CommandValues {
   const { task, budget } = payload;
-  const failure = failureText(payload.failures);
+  const failure = payload.isCorrection ? payload.failures.join('\n\n') : failureText(payload.failures);
   // An agent with a role gets its instructions in place of the task too, because its command may pass only `{task}`.
   const rolePrompt =
     payload.role === 'reviewer' ? task.text : payload.role === undefined ? null : reproductionPrompt(payload, failure);

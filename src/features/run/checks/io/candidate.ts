@@ -63,6 +63,8 @@ export interface Examined {
   readonly review: readonly work.ReviewReason[];
   /** The tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
+  /** True if the change itself adds or edits those tests. */
+  readonly isByAuthor?: boolean;
   readonly newTests: readonly string[];
   readonly measured?: work.Measurements;
   /** Why a check, by name, could not verify the change. Added to the `cause` of its verdict. */

@@ -7,8 +7,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { isTryingCandidates } from '../../agents/core/turns.ts';
 import { assessPayload } from '../../delivery/core/assessment.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
-import { withMissingReproduction } from '../../verdict/core/completion.ts';
-import { boundedReasons } from '../../verdict/core/review.ts';
+import { assessedLabel, withMissingReproduction } from '../../verdict/core/completion.ts';
+import { allowedKinds, boundedReasons } from '../../verdict/core/review.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -38,19 +38,20 @@ export class Assessments {
       return this.#retries.attemptFailed(task, { ...attempt, verdicts }, 'refused', violations, text);
     }
     const measured = withMissingReproduction(result.measured, task);
+    const assessment = {
+      review: boundedReasons(review),
+      verifiedBy,
+      crossTests,
+      verdicts,
+      ...(measured === undefined ? {} : { measured }),
+      ...(untested === undefined ? {} : { untested }),
+    };
     const assessed: work.AttemptRecord = {
       ...attempt,
       outcome: 'candidate',
       endedAt: this.#state.now,
       ...(task.session === null ? {} : { session: task.session }),
-      assessment: {
-        review: boundedReasons(review),
-        verifiedBy,
-        crossTests,
-        verdicts,
-        ...(measured === undefined ? {} : { measured }),
-        ...(untested === undefined ? {} : { untested }),
-      },
+      assessment: { ...assessment, label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)) },
     };
     const next = { ...withAttempt(task, assessed), errors: 0 };
     this.#retries.discardWorkspace(next);

@@ -15,11 +15,11 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
-import { interruptedSpending, isPermanentFailure, agentSpending, describeOutcome, describeAgentFailure } from '../outcomes.ts';
+import { earlyAttempts, progressOf, withProgress } from '../lanes.ts';
+import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
@@ -41,32 +41,29 @@ import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX, FILES_IN_RECORD } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
-import type { Metering } from './metering.ts';
+import type { AgentResults } from './agent-results.ts';
 import type { Retries } from './retries.ts';
 import { Assessments } from './assessments.ts';
 import { collectedTests, Reproductions } from './reproductions.ts';
 import { type Selection, withoutContenders } from './selection.ts';
 import { isAssessed, isTryingCandidates } from '../../agents/core/turns.ts';
 
-/** How many characters from the end of the agent's final message (`said`) are kept. */
-const FINAL_MESSAGE_CHARS_MAX = 2000;
-
 export class Attempts {
   readonly #state: RunState;
   readonly #stopping: Stopping;
-  readonly #metering: Metering;
+  readonly #results: AgentResults;
   readonly #retries: Retries;
   readonly #selection: Selection;
   readonly #reproductions: Reproductions;
   readonly #assessments: Assessments;
 
-  constructor(state: RunState, stopping: Stopping, metering: Metering, retries: Retries, selection: Selection) {
+  constructor(state: RunState, stopping: Stopping, results: AgentResults, retries: Retries, selection: Selection) {
     this.#state = state;
     this.#stopping = stopping;
-    this.#metering = metering;
+    this.#results = results;
     this.#retries = retries;
     this.#selection = selection;
-    this.#reproductions = new Reproductions(state, retries);
+    this.#reproductions = new Reproductions(state, retries, selection);
     this.#assessments = new Assessments(state, retries, selection);
   }
 
@@ -88,7 +85,8 @@ export class Attempts {
     const merged = task.merge?.prepared;
     const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
     const previousAttempt = task.attempts.at(-1);
-    const resumed = previousAttempt?.resumable === true ? previousAttempt : null;
+    const isSameRole = previousAttempt?.role === role;
+    const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
     // The commit whose edits the workspace starts with, or null for a clean tree.
     const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
     const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : previousAttempt?.baseline;
@@ -97,6 +95,8 @@ export class Attempts {
       ...(baseline === undefined ? {} : { baseline }),
       ...(why === undefined ? {} : { route: why }),
       ...(role === undefined ? {} : { role }),
+      ...(role === undefined && (task.slot ?? 0) > 0 ? { slot: task.slot! } : {}),
+      ...(task.correcting === undefined ? {} : { isCorrection: true as const }),
       ...(candidates === undefined ? {} : { isCandidate: true as const }),
       ...coauthorsField(run, agent, resumed ?? again),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
@@ -105,7 +105,7 @@ export class Attempts {
     // - The same agent continues its own work.
     // - This is the first attempt of a follow-up task, which inherited the session of the original task.
     // - The previous attempt was an automatic merge, which left that inherited session unused.
-    const continuesOwnWork = (resumed !== null || (tier === 2 && !hasRivals)) && previousAttempt?.agent === agent;
+    const continuesOwnWork = (resumed !== null || (tier === 2 && !hasRivals)) && previousAttempt?.agent === agent && isSameRole;
     const session =
       continuesOwnWork || (previousAttempt === undefined ? task.follows !== undefined : previousAttempt.automatic === true)
         ? task.session
@@ -179,8 +179,9 @@ export class Attempts {
     // A run that is stopping, or a cancelled task, must not start an agent.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
-    // A reply ends the round of candidates, and the best one so far continues with it.
-    if (task.hasNewReply === true && isTryingCandidates(task) && task.attempts.some(isContender))
+    // A reply ends the round of candidates or a correction, and the best change so far continues with it.
+    const endsRound = task.hasNewReply === true && isTryingCandidates(task) && earlyAttempts(task).length === 0;
+    if ((endsRound && task.attempts.some(isContender)) || (task.hasNewReply === true && task.correcting !== undefined))
       return this.#abandon(task, { status: 'cancelled', detail: 'a reply arrived before the agent began' });
     if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
     const payload = agentPayload(this.#state.active, task, outcome.value, this.#state.tasks);
@@ -204,8 +205,9 @@ export class Attempts {
   /** Records that a dispatched agent is waiting to start for the reason `why`, or has started if `why` is empty. */
   onWait({ task: id, fence, why }: work.Wait): void {
     const task = this.#state.tasks.get(id);
-    if (task?.fence === fence && (task.state === 'working' || isWaitingForTurn(task)))
-      this.#state.putTask({ ...task, state: why === '' ? 'working' : 'preparing', detail: why });
+    const progress = task && progressOf(task, fence);
+    if (progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress)))
+      this.#state.putTask(withProgress(task!, fence, { state: why === '' ? 'working' : 'preparing', detail: why }));
     // If the run began to stop after the agent was dispatched, do not let the agent start.
     if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
   }
@@ -213,41 +215,10 @@ export class Attempts {
   /** Charges the agent's cost and starts collecting its diff. The diff is collected even if the agent failed. */
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
-    const { value } = outcome;
-    const { decisionRecord } = value;
-    const attempt = {
-      ...lastAttempt(task),
-      ...estimateFlag([value]),
-      ...(decisionRecord === undefined ? {} : { decisionRecord }),
-    };
-    const cost = this.#metering.charge(task, agentSpending(value));
-    const said =
-      value.said === undefined
-        ? {}
-        : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
-    const interrupted = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
-    // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
-    const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
-    const violations = [...touched, ...(value.violations ?? [])];
-    // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
-    if (value.provider !== undefined && violations.length === 0)
-      return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
-    this.#metering.providerServed(attempt.agent);
-    if (value.over !== undefined && value.over.scope !== 'attempt') {
-      // The exceeded limit (`over`) belongs to the agent or the whole run, so the attempt does not count as failed.
-      const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
-      this.#stopping.stop('limit', detail, false);
-      return violations.length === 0
-        ? this.#interrupt(interrupted, cost, detail)
-        : this.#abandon(task, { status: 'cancelled', detail }, cost);
-    }
-    const failure =
-      violations.length > 0 ? failureText({ violations }) : describeAgentFailure(value, this.#state.active.spec.run);
-    const over = value.over === undefined ? {} : { over: value.over };
-    const machineField = value.machine === undefined ? {} : { machine: value.machine };
-    const resultFields = { cost, durationMs: value.durationMs, violations, failure };
-    const next = withAttempt(task, { ...attempt, ...resultFields, ...machineField, ...over, ...said });
-    this.take({ ...next, session: value.session, metered: null });
+    const { how, task: ended, cost, detail } = this.#results.record(task, outcome.value);
+    if (how === 'finished') this.take(ended);
+    else if (how === 'interrupted') this.#interrupt(ended, cost, detail);
+    else this.#abandon(ended, { status: 'cancelled', detail }, cost);
   }
 
   /** Starts the activity that collects and screens the diff in the agent's workspace. */
@@ -380,9 +351,7 @@ export class Attempts {
    */
   #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
-    // The attempt cannot be resumed if the task has rivals, which must all start from the same base. Nor can a `recorded` agent,
-    // which replays a stored patch.
-    const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
+    const resumable = this.#results.isResumable(task);
     const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
     if (resumable) return this.take(next);
     this.#retries.discardWorkspace(next);
@@ -410,18 +379,9 @@ export class Attempts {
     const last = lastAttempt(task);
     const agentWasRunning = task.state === 'working' && outcome.status !== 'refused';
     const agentHadFinished = last.durationMs !== null; // it was a later step that did not complete
-    const { spec } = this.#state.active;
-    const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
-    const cost =
-      charged !== undefined
-        ? charged
-        : agentWasRunning
-          ? this.#metering.charge(task, spending)
-          : agentHadFinished
-            ? last.cost
-            : 0;
-    if (agentWasRunning && (charged === undefined ? spending : task.metered)?.isEstimate === true)
-      task = withAttempt(task, { ...last, isEstimate: true });
+    let cost = charged === undefined ? (agentHadFinished ? last.cost : 0) : charged;
+    if (agentWasRunning && charged === undefined) ({ task, cost } = this.#results.chargeUnfinished(task));
+    else if (agentWasRunning) task = withAttempt(task, { ...last, ...estimateFlag([task.metered]) });
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (agentWasRunning && stopped && charged === undefined) {
@@ -435,9 +395,9 @@ export class Attempts {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     this.#retries.discardWorkspace(task);
     // If the agent never started, the attempt is removed from the task. With rivals it is kept, to record that the agent has had
-    // its turn.
-    const next =
-      agentWasRunning || agentHadFinished || this.#state.hasRivals(task) ? withAttempt(task, attempt) : withoutLastAttempt(task);
+    // its turn. It is also kept if an early attempt would take its place as the last.
+    const isKept = agentWasRunning || agentHadFinished || this.#state.hasRivals(task) || task.attempts.at(-2)?.lane !== undefined;
+    const next = isKept ? withAttempt(task, attempt) : withoutLastAttempt(task);
     const description = describeOutcome(outcome);
     const interruptions = task.interruptions + (stopped ? 1 : 0);
     const errors = task.errors + (stopped ? 0 : 1);

@@ -39,7 +39,7 @@ import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { queuedAttempt, newLandingEntry, withAttempt } from '../records.ts';
-import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
+import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
   mustWaitToRegenerate,
@@ -116,7 +116,7 @@ export class Landing {
     const reported = { ...rest, review: reasons };
     const complete = violations.length > 0 ? reported : withAssessment(this.#state.active, task, reported);
     const found = { ...complete, review: boundedReasons(complete.review ?? []) };
-    const reassessed = newlyPassing(task, found);
+    const reassessed = newlyPassing(this.#state.active, task, found);
     if (reassessed !== null) {
       // Compose the change again, now with the reproduction.
       this.#state.putTask({ ...withAttempt(task, reassessed), errors: 0, landing: { ...entry, stage: 'composed' } });
@@ -410,7 +410,8 @@ export class Landing {
     // as the tests that verify it.
     const wasCheckedItself = commit === checkedAs;
     const accepted = wasCheckedItself ? acceptedReviewReasons(task) : [];
-    const completion = taskEvidence(task, completionEvidence(attempt, wasCheckedItself ? entry.found : undefined));
+    const found = wasCheckedItself ? entry.found : undefined;
+    const completion = taskEvidence(task, completionEvidence(attempt, found, allowedKinds(run, task.spec)));
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
     // If losing rivals fixed findings that the winner did not, a follow-up task is created for those findings.

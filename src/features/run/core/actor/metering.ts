@@ -6,6 +6,7 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
 import { describeRefusal, nextUsageLimit } from '../../agents/core/rate-limits.ts';
+import { progressOf, withProgress } from '../lanes.ts';
 import type { Spending } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
@@ -24,8 +25,9 @@ export class Metering {
   /** Stores the usage that a running agent or reviewer has reported so far, so that an interrupted one can still be charged. */
   onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
-    const running = task?.attempts.at(-1)?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
-    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session, ...estimateFlag([usage]) } });
+    const progress = task && progressOf(task, fence);
+    if (progress === undefined || !(reviewer ? isReviewing(progress) : progress.state === 'working')) return;
+    this.#state.putTask(withProgress(task!, fence, { metered: { cost, tokens, session, ...estimateFlag([usage]) } }));
   }
 
   /**

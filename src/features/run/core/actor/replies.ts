@@ -11,6 +11,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
 import { hasMerge, mergeSpec } from '../../delivery/core/merges.ts';
+import { earlyAttempts } from '../lanes.ts';
 import { hasSecret, isActive, isBusy, isContender, hasEditsInWorkspace, lastAttempt, withAttempt } from '../records.ts';
 import type { Landing } from './landing.ts';
 import type { RunState } from './run-state.ts';
@@ -61,7 +62,8 @@ export class Replies {
       if (task.hasNewReply !== true) {
         if (task.state === 'landed' && task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
       } else if (task.state === 'landed') this.#followUp(task);
-      else if (!isBusy(task) && !hasEditsInWorkspace(task) && task.state !== 'landing') this.#reopen(task.spec.id);
+      else if (!isBusy(task) && !hasEditsInWorkspace(task) && task.state !== 'landing' && !hasPaidTurns(task))
+        this.#reopen(task.spec.id);
     }
   }
 
@@ -123,7 +125,7 @@ export class Replies {
    * and the best one so far continues.
    */
   #withOneChange(task: work.TaskRecord): work.TaskRecord {
-    if (task.round == null) return withoutContenders(task);
+    if (task.round == null) return withoutContenders((task.correcting === undefined ? null : withBestLast(task)) ?? task);
     // A person's edits replace the round.
     if (!task.attempts.some(isContender)) return task.edit == null ? task : { ...task, round: null };
     const chosen = withBestLast(this.#selection.closeRound(task))!;
@@ -135,7 +137,7 @@ export class Replies {
    * otherwise handles the pending reply. It inherits the remaining merge requests.
    */
   #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
-    const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
+    const { spec, follows = spec.id, messages = [], edit = null, session, slot = 0, fence, addedBy } = task;
     const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
     const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
@@ -149,7 +151,7 @@ export class Replies {
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
     // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.
-    const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
+    const inherited = { follows, messages, edit, session, slot, fence, ...(addedBy === undefined ? {} : { addedBy }) };
     const remainingMerges = merges.filter((request) => request !== merge);
     const merging = {
       ...(merge === undefined ? {} : { merge }),
@@ -158,4 +160,9 @@ export class Replies {
     this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited, ...merging });
     this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
   }
+}
+
+/** Whether early attempts are about to get their turn. They are paid for, so the best of them is found before a reply is handled. */
+function hasPaidTurns(task: work.TaskRecord): boolean {
+  return task.state === 'ready' && task.edit == null && earlyAttempts(task).length > 0;
 }

@@ -1,24 +1,29 @@
 /**
  * The part of the run's actor that finishes a reproduction attempt. Such an attempt runs like any other until its agent ends. Its
- * tests are then collected and tried on the base commit. If they are not usable, the agent may correct them once. After that the
- * task goes on without a reproduction, and its change cannot be confirmed.
+ * tests are then collected and tried on the base commit. If they are not usable, the agent gets a second try. After that the task
+ * goes on without a reproduction, and its change cannot be confirmed.
+ *
+ * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then goes on.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { mayRetryReproduction } from '../../agents/core/turns.ts';
+import { mayRetryReproduction, usableReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD, VIOLATIONS_MAX } from './bounds.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
+import type { Selection } from './selection.ts';
 
 export class Reproductions {
   readonly #state: RunState;
   readonly #retries: Retries;
+  readonly #selection: Selection;
 
-  constructor(state: RunState, retries: Retries) {
+  constructor(state: RunState, retries: Retries, selection: Selection) {
     this.#state = state;
     this.#retries = retries;
+    this.#selection = selection;
   }
 
   onTake(task: work.TaskRecord, taken: work.TakeResult): void {
@@ -30,9 +35,12 @@ export class Reproductions {
       this.#state.failing.recordFailure(attempt.agent, attempt.failure, this.#state.now);
       return this.#fail(next, 'agent-failed', [], attempt.failure);
     }
-    if (taken.reproduction === undefined)
-      return this.#finish(next, 'nothing', { author: attempt.agent, missing: `${attempt.agent} wrote no test` });
-    const payload = { ...vetPayload(this.#state.active, task, taken), reproduction: taken.reproduction };
+    const { reproduction, noReproduction = { author: attempt.agent, missing: `${attempt.agent} wrote no test` } } = taken;
+    const original = usableReproduction(task);
+    const isUnchanged = reproduction?.files.sha256 === original?.files.sha256 && reproduction?.command === original?.command;
+    if (reproduction === undefined || isUnchanged) return this.#finish(next, 'nothing', noReproduction);
+    const corrects = original === undefined ? {} : { corrects: { original, failure: task.correcting! } };
+    const payload = { ...vetPayload(this.#state.active, task, taken), reproduction, ...corrects };
     this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
   }
 
@@ -59,7 +67,8 @@ export class Reproductions {
     const body = { run: run.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
     const missing = clip(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX);
-    if (!mayRetryReproduction(run, next)) return this.#finish(next, outcome, { author: attempt.agent, missing });
+    if (attempt.isCorrection || !mayRetryReproduction(run, next))
+      return this.#finish(next, outcome, { author: attempt.agent, missing });
     this.#retries.discardWorkspace(next);
     this.#state.putTask({ ...next, state: 'ready', detail: missing, errors: 0, workspace: null });
   }
@@ -68,12 +77,13 @@ export class Reproductions {
   #finish(
     task: work.TaskRecord,
     outcome: work.AttemptRecord['outcome'],
-    reproduction: NonNullable<work.TaskRecord['reproduction']>,
+    result: NonNullable<work.TaskRecord['reproduction']>,
   ): void {
     const { draft: _draft, ...attempt } = lastAttempt(task);
     const next = withAttempt(task, { ...attempt, outcome, endedAt: this.#state.now });
-    this.#retries.discardWorkspace(next);
-    this.#state.putTask({
+    const reproduction = attempt.isCorrection && outcome !== 'reproduced' ? task.reproduction! : result;
+    this.#retries.discardWorkspace(next, { endsReproduction: true });
+    const finished: work.TaskRecord = {
       ...next,
       reproduction,
       state: 'ready',
@@ -82,13 +92,14 @@ export class Reproductions {
       interruptions: 0,
       workspace: null,
       session: null,
-    });
+    };
     const found =
       'missing' in reproduction
         ? { reproduction: null, detail: reproduction.missing }
         : { reproduction: reproduction.files.sha256 };
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, ...found };
     this.#state.effects.audit({ kind: 'decision', body });
+    if (!attempt.isCorrection || !this.#selection.chooseBest(finished, false)) this.#state.putTask(finished);
   }
 }
 

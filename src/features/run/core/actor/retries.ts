@@ -172,9 +172,10 @@ export class Retries {
   }
 
   /** Starts removing the last attempt's workspace. `reduces` lets this run even while a halt is draining the run. */
-  discardWorkspace(task: work.TaskRecord): void {
+  discardWorkspace(task: work.TaskRecord, more: Pick<work.DiscardPayload, 'endsReproduction'> = {}): void {
     const { fence } = lastAttempt(task);
-    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...followsField(task) };
+    const { run } = this.#state.active.spec;
+    const payload: work.DiscardPayload = { run, task: task.spec.id, fence, ...followsField(task), ...more };
     this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
       name: 'work.discard',
       kind: 'idempotent',

@@ -14,7 +14,7 @@ import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes
 import { reviewerPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
-import { extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
+import { allowedKinds, extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { withoutContenders } from './selection.ts';
 import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
@@ -111,7 +111,8 @@ export class Reviews {
     const attempt = { ...queuedAttempt(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
     const { fence, agent, change } = attempt;
     const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
-    const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing!.found));
+    const allowed = allowedKinds(this.#state.active, task.spec);
+    const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing!.found, allowed));
     const found = evidence === undefined ? {} : { evidence };
     const held = withoutContenders(withAttempt(task, attempt));
     this.#state.putTask({ ...held, ...found, state: 'held', detail, needsReview: reasons, landing: null });

@@ -145,16 +145,27 @@ export class RunState {
   ): void {
     const next = { ...task, step: task.step + 1 };
     this.putTask(next);
+    this.startActivity(next, step, name, kind, payload);
+  }
+
+  /** Starts an activity for the task's last attempt, without storing the task. */
+  startActivity<N extends keyof work.WorkActivities>(
+    task: work.TaskRecord,
+    step: Step,
+    name: N,
+    kind: 'idempotent' | 'once',
+    payload: work.WorkActivities[N][0],
+  ): void {
     // The first two steps start the agent's programs, so a halt of one of the agent's `scopes` blocks them. Later steps are
     // marked `reduces`, which lets them run while a halt drains the run, so that finished work still lands.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
-    this.effects.perform(activityKey(next, step), {
+    this.effects.perform(activityKey(task, step), {
       name,
       kind,
       payload,
-      fence: next.step,
+      fence: task.step,
       attempt: 1,
       deadline: null,
       ...haltOptions,
@@ -211,7 +222,15 @@ export class RunState {
   }
 }
 
-/** Returns the key of a task's activity. */
-export function activityKey(task: work.TaskRecord, step: Step): string {
-  return `${step}/${task.spec.id}`;
+/** Returns the key of a task's activity. The steps that an early attempt runs beside others also have its number. */
+export function activityKey({ spec, attempts }: work.TaskRecord, step: Step): string {
+  const last = attempts.at(-1);
+  const isEarly = last?.isEarly === true && (step === 'workspace' || step === 'agent');
+  return `${step}${isEarly ? `#${last.fence}` : ''}/${spec.id}`;
+}
+
+/** `early` is the number of an early attempt, or null. Other keys of the form `KIND/NAME` can be parsed too. */
+export function parseActivityKey(key: string): { readonly step: string; readonly id: string; readonly early: number | null } {
+  const [step, early] = key.split('/', 1)[0]!.split('#');
+  return { step: step!, id: key.slice(key.indexOf('/') + 1), early: early === undefined ? null : Number(early) };
 }

@@ -21,10 +21,11 @@ import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { currentUsageLimit } from '../../agents/core/rate-limits.ts';
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
+import { runningLanes } from '../lanes.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
-import { evidenceTurn } from '../../agents/core/turns.ts';
+import { earlyTurnCount, evidenceTurn, nextCandidateAgent } from '../../agents/core/turns.ts';
 import { Estimates } from '../../plan/core/routing/estimates.ts';
 import { type Route, stolenFrom } from '../../plan/core/routing/routes.ts';
 import { taskRoutes } from '../../plan/core/routing/task-agents.ts';
@@ -34,13 +35,14 @@ import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { Retries } from './retries.ts';
 import type { Attempts } from './attempts.ts';
+import type { EarlyAttempts } from './early-attempts.ts';
 import type { Reviews } from './reviews.ts';
 
 /** The state of one pass over the ready tasks. */
 interface DispatchState {
   /** The number of free agent slots. */
   free: number;
-  /** The number of tasks that are ready to start. */
+  /** The number of attempts that are ready to start, including those that could start early. */
   ready: number;
   /** The number of running attempts and reviews, by agent name. */
   readonly running: Map<string, number>;
@@ -59,13 +61,15 @@ export class Scheduler {
   readonly #stopping: Stopping;
   readonly #retries: Retries;
   readonly #attempts: Attempts;
+  readonly #early: EarlyAttempts;
   readonly #reviews: Reviews;
 
-  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, reviews: Reviews) {
+  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, early: EarlyAttempts, reviews: Reviews) {
     this.#state = state;
     this.#stopping = stopping;
     this.#retries = retries;
     this.#attempts = attempts;
+    this.#early = early;
     this.#reviews = reviews;
   }
 
@@ -97,6 +101,7 @@ export class Scheduler {
       else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
         this.#state.putTask({ ...task, state: 'ready' });
     }
+    this.#early.advance();
     if (run.phase !== 'working' || this.#state.now >= run.deadline || this.#state.now < this.#state.startsAt) return;
     this.#dispatch(run);
   }
@@ -108,9 +113,11 @@ export class Scheduler {
     const dispatch: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
       if (task.state === 'ready') dispatch.ready += 1;
-      if (!isBusy(task)) continue;
-      dispatch.free -= 1;
-      incrementCount(dispatch.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
+      if (task.state === 'ready' || isBusy(task)) dispatch.ready += earlyTurnCount(run, task);
+      for (const busy of [...(isBusy(task) ? [task] : []), ...runningLanes(task)]) {
+        dispatch.free -= 1;
+        incrementCount(dispatch.running, isReviewing(busy) ? run.spec.reviewer!.name : lastAttempt(busy).agent);
+      }
     }
     let estimates: Estimates | null = null;
     const getEstimates = (): Estimates =>
@@ -127,12 +134,34 @@ export class Scheduler {
       if (this.isHalted(task)) continue;
       const agent =
         task.reviewer != null ? this.#startReviewer(task, dispatch) : this.#startAttempt(task, dispatch, getEstimates);
-      if (agent === null) continue;
-      dispatch.allotments.clear();
-      dispatch.ready -= 1;
-      dispatch.free -= 1;
-      incrementCount(dispatch.running, agent);
+      if (agent !== null) countStart(dispatch, agent);
     }
+    // Early attempts get only the slots that no other task can use.
+    if (run.spec.evidence === undefined) return;
+    for (const id of this.#state.tasks.keys()) {
+      let agent: string | null;
+      while ((agent = this.#startEarly(this.#state.tasks.get(id)!, dispatch, getEstimates)) !== null) countStart(dispatch, agent);
+    }
+  }
+
+  /** Starts the task's next early attempt, and returns its agent. If none may start now, the attempt can still take its turn. */
+  #startEarly(task: work.TaskRecord, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
+    const run = this.#state.active;
+    if (dispatch.free <= 0 || run.phase !== 'working' || !isBusy(task)) return null;
+    if (earlyTurnCount(run, task) === 0 || hasPendingInput(task) || task.attempts.length >= ATTEMPTS_MAX) return null;
+    const agents = this.#state.agentsFor(task);
+    const candidate = nextCandidateAgent(run, agents, task);
+    const route: Route =
+      candidate === undefined
+        ? taskRoutes(run, agents, { ...task, attempts: [] }, getEstimates)[0]!
+        : { agent: candidate, tier: 1, again: null };
+    const agent = agents.find(({ name }) => name === route.agent);
+    if (agent === undefined || isAgentHalted(run, agent)) return null;
+    const admission = this.#admit(route.agent, task, dispatch);
+    if (admission.kind !== 'go') return null;
+    this.#auditRoute(task, route);
+    this.#early.start(task, route, admission.budget);
+    return route.agent;
   }
 
   #startReviewer(task: work.TaskRecord, dispatch: DispatchState): string | null {
@@ -188,13 +217,15 @@ export class Scheduler {
   }
 
   #start(task: work.TaskRecord, route: Route, budget: number | null): string {
-    const { agent, why } = route;
-    if (why !== undefined) {
-      const attempt = { run: this.#state.active.spec.run, task: task.spec.id, fence: task.fence + 1, agent };
-      this.#state.effects.audit({ kind: 'decision', body: { ...attempt, routed: why.rule, detail: why.detail } });
-    }
+    this.#auditRoute(task, route);
     this.#attempts.start(task, route, budget);
-    return agent;
+    return route.agent;
+  }
+
+  #auditRoute(task: work.TaskRecord, { agent, why }: Route): void {
+    if (why === undefined) return;
+    const attempt = { run: this.#state.active.spec.run, task: task.spec.id, fence: task.fence + 1, agent };
+    this.#state.effects.audit({ kind: 'decision', body: { ...attempt, routed: why.rule, detail: why.detail } });
   }
 
   /**
@@ -242,4 +273,11 @@ export class Scheduler {
     const agent = this.#state.active.spec.agents.find(({ name }) => name === next?.agent);
     return agent !== undefined && isAgentHalted(this.#state.active, agent);
   }
+}
+
+function countStart(dispatch: DispatchState, agent: string): void {
+  dispatch.allotments.clear();
+  dispatch.ready -= 1;
+  dispatch.free -= 1;
+  incrementCount(dispatch.running, agent);
 }

@@ -4,10 +4,11 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
+import { isOutdated, mayCorrectReproduction } from '../../agents/core/turns.ts';
 import { completionEvidence } from '../../verdict/core/completion.ts';
 import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts';
-import { isAllowed } from '../../verdict/core/review.ts';
-import { evidenceFeedback, reproductionFeedback, shortfallReasons } from '../../verdict/core/shortfalls.ts';
+import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
+import { correctionRequest, evidenceFeedback, reproductionFeedback, shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { clip } from '../record-size.ts';
 import { isContender, lastAttempt, withAttempt } from '../records.ts';
 import { DETAIL_MAX, FAILURE_MAX } from './bounds.ts';
@@ -30,15 +31,18 @@ export class Selection {
 
   /**
    * Goes on with the best change that passed the checks, and returns false if there is none. With `mayRetry`, the change is sent
-   * back if its agent could improve the evidence.
+   * back if its agent could improve the evidence. Before it is held for failing the reproduction, that one's author is asked.
    */
   chooseBest(unchosen: work.TaskRecord, mayRetry: boolean): boolean {
     const task = withBestLast(unchosen);
     if (task === null) return false;
     const best = lastAttempt(task);
     const feedback = mayRetry ? this.#feedback(task, best) : null;
-    if (feedback === null) this.submit(withAttempt(task, { ...best, outcome: 'running', endedAt: null, failure: '' }));
-    else this.#sendBack(task, best, feedback);
+    const correcting = this.#correctionRequest(task, best);
+    if (feedback !== null) this.#sendBack(task, best, feedback);
+    else if (correcting !== null)
+      this.#state.putTask({ ...task, correcting, state: 'ready', detail: 'its reproduction goes back to the author' });
+    else this.submit(withAttempt(withoutCorrecting(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
     return true;
   }
 
@@ -56,6 +60,14 @@ export class Selection {
     });
   }
 
+  /** Returns what to show the author of the reproduction, or null if no correction is due. */
+  #correctionRequest(task: work.TaskRecord, best: work.AttemptRecord): string | null {
+    const isPassed = task.attempts.some(({ assessment }) => assessment?.measured?.reproduction?.status === 'passes');
+    // A person's edits start no agent.
+    if (isPassed || best.editedBy !== undefined || task.hasNewReply === true || task.follows !== undefined) return null;
+    return mayCorrectReproduction(this.#state.active, task) ? correctionRequest(best.assessment!.measured) : null;
+  }
+
   /** Returns what to tell the agent, or null if another attempt is not allowed or would not help. */
   #feedback(task: work.TaskRecord, best: work.AttemptRecord): string | null {
     const run = this.#state.active;
@@ -65,7 +77,8 @@ export class Selection {
     const isRepeated = sentBack.some(({ patch }) => patch?.sha256 === best.patch?.sha256);
     const hasAttemptsLeft = task.failures + 1 < limits.attemptsMax && task.escalated !== true;
     if (isRepeated || !hasAttemptsLeft || best.editedBy !== undefined || best.assessment!.untested !== undefined) return null;
-    const completion = completionEvidence(best, best.assessment);
+    if (isOutdated(task, best)) return null;
+    const completion = completionEvidence(best, best.assessment, allowedKinds(run, task.spec));
     // A change is sent back only once for a weak label.
     const wasAsked = sentBack.some(({ assessment }) => assessment!.measured?.reproduction?.status !== 'fails');
     return reproductionFeedback(completion) ?? (wasAsked ? null : evidenceFeedback(evidence?.require, completion));
@@ -73,7 +86,8 @@ export class Selection {
 
   #sendBack(task: work.TaskRecord, best: work.AttemptRecord, feedback: string): void {
     const { run, evidence } = this.#state.active.spec;
-    const { kind, detail } = shortfallReasons(evidence?.require, completionEvidence(best, best.assessment))[0]!;
+    const completion = completionEvidence(best, best.assessment, allowedKinds(this.#state.active, task.spec));
+    const { kind, detail } = shortfallReasons(evidence?.require, completion)[0]!;
     const attempt = { ...best, outcome: 'sent-back' as const, failure: clip(feedback, FAILURE_MAX) };
     this.#state.putTask({
       ...withAttempt(task, attempt),
@@ -98,7 +112,7 @@ export function withBestLast(task: work.TaskRecord): work.TaskRecord | null {
   const [best] = rankContenders(task);
   if (best === undefined) return null;
   const attempts = [...task.attempts.filter(({ fence }) => fence !== best.fence), best];
-  return { ...task, attempts, session: best.session ?? null, workspace: null, landing: null };
+  return { ...task, attempts, session: best.session ?? null, slot: best.slot ?? 0, workspace: null, landing: null };
 }
 
 /** Returns the task with no contender left, because a change was decided on or a person has stepped in. */
@@ -109,5 +123,9 @@ export function withoutContenders(task: work.TaskRecord): work.TaskRecord {
     const { assessment: _assessment, ...withdrawn } = attempt;
     return attempt.outcome === 'candidate' ? { ...attempt, outcome: 'outscored' as const } : withdrawn;
   });
-  return { ...task, attempts };
+  return { ...withoutCorrecting(task), attempts };
+}
+
+function withoutCorrecting({ correcting: _correcting, ...task }: work.TaskRecord): work.TaskRecord {
+  return task;
 }

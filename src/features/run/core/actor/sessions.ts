@@ -5,6 +5,7 @@
 import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
+import { earlyAttempts, withRunningLanes } from '../lanes.ts';
 import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
 import { standingsField, withStandings } from '../../history/core/standings.ts';
 import { currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
@@ -93,7 +94,7 @@ export class Sessions {
     this.#state.startsAt = 0;
     // The budget was lowered. Attempts that are being prepared reserved their cost under the old budget, so cancel them.
     if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
-      for (const task of this.#state.tasks.values())
+      for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
     // The baseline never completed, so start it again with the first fencing token of this session's range.
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
@@ -115,7 +116,7 @@ export class Sessions {
           conflicts: 0,
           interruptions: 0,
           errors: 0,
-          round: null,
+          round: earlyAttempts(task).length === 0 ? null : (task.round ?? null),
         });
       else if (task.state === 'blocked') this.#state.putTask({ ...task, state: 'waiting', detail: '' });
     }

@@ -6,8 +6,9 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
+import { progressOf, withProgress, withRunningLanes } from '../lanes.ts';
 import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
-import { activityKey, type RunState } from './run-state.ts';
+import { activityKey, parseActivityKey, type RunState } from './run-state.ts';
 
 /** Stop reasons whose detail tells the user what to do. A later stop does not replace that detail. */
 const ACTIONABLE_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
@@ -63,7 +64,7 @@ export class Stopping {
   /** Cancels the matching agents that were dispatched but have not started yet. */
   cancelUnstarted(isAffected: (agent: work.AgentSpec) => boolean): void {
     const agents = this.#state.active.spec.agents.filter(isAffected);
-    for (const task of this.#state.tasks.values())
+    for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
       if (isWaitingForTurn(task) && agents.some(({ name }) => name === lastAttempt(task).agent))
         this.#state.effects.cancel(activityKey(task, 'agent'));
   }
@@ -78,12 +79,14 @@ export class Stopping {
     // If the whole run stops, running work is cancelled too. The exception is a denied baseline or probe, because even a halt
     // that only drains the run denies those.
     const { detail } = outcome.refusal;
-    const [step, id] = [key.split('/', 1)[0]!, key.slice(key.indexOf('/') + 1)];
+    const { step, id, early } = parseActivityKey(key);
     if (step === 'workspace' || step === 'agent' || step === 'review') {
       const task = this.#state.tasks.get(id)!;
-      const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
+      const attempt = lastAttempt(early === null ? task : progressOf(task, early)!);
+      const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : attempt.agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
-      this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program was started
+      // No program was started.
+      this.#state.putTask(withProgress(task, attempt.fence, { state: step === 'review' ? 'ready' : 'preparing' }));
     } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe');
     return { status: 'cancelled', detail };
   }
@@ -114,7 +117,8 @@ export class Stopping {
    */
   #cancellable(run: work.RunRecord): string[] {
     const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
-    return [...keys, ...[...this.#state.tasks.values()].flatMap((task) => cancellableKey(task) ?? [])];
+    const tasks = [...this.#state.tasks.values()].flatMap(withRunningLanes);
+    return [...keys, ...tasks.flatMap((task) => cancellableKey(task) ?? [])];
   }
 }
 

@@ -64,7 +64,7 @@ export class TaskControl {
     if (found.workspace !== null) this.#retries.discardWorkspace(found);
     const task = this.#state.tasks.get(id)!;
     const attempts = task.attempts.map((attempt): work.AttemptRecord =>
-      UNDECIDED.has(attempt.outcome)
+      UNDECIDED.has(attempt.outcome) && attempt.lane === undefined
         ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }
         : attempt,
     );

@@ -3,8 +3,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { isTryingCandidates, usableReproduction } from '../../agents/core/turns.ts';
 import { composePayload } from '../../core/payloads.ts';
 import { isContender, lastAttempt, newLandingEntry, queuedAttempt } from '../../core/records.ts';
-import { completionEvidence, withMissingReproduction } from '../../verdict/core/completion.ts';
-import { isAllowed } from '../../verdict/core/review.ts';
+import { assessedLabel, completionEvidence, withMissingReproduction } from '../../verdict/core/completion.ts';
+import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { checkPayload, evidenceRequest, guardChecks } from './landing-queue.ts';
 import { regeneratePayload } from './regeneration.ts';
@@ -47,14 +47,19 @@ export function reproductionToLand(
 
 /**
  * Returns the queued attempt with a new assessment if it passes the reproduction only now, and otherwise null. That happens once
- * its dependencies may be installed, or on a newer tip.
+ * its dependencies may be installed, on a newer tip, or after a correction of the reproduction.
  */
-export function newlyPassing(task: work.TaskRecord, { measured, verifiedBy = [] }: Found): work.AttemptRecord | null {
+export function newlyPassing(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  { measured, verifiedBy = [] }: Found,
+): work.AttemptRecord | null {
   const attempt = queuedAttempt(task, task.landing!);
   const { assessment } = attempt;
   const passes = (known: work.Measurements | undefined): boolean => known?.reproduction?.status === 'passes';
   if (assessment === undefined || measured === undefined || !passes(measured) || passes(assessment.measured)) return null;
-  return { ...attempt, assessment: { ...assessment, measured, verifiedBy } };
+  const passing = { ...assessment, measured, verifiedBy };
+  return { ...attempt, assessment: { ...passing, label: assessedLabel(attempt, passing, allowedKinds(run, task.spec)) } };
 }
 
 /**
@@ -83,8 +88,11 @@ export function withAssessment(run: work.RunRecord, task: work.TaskRecord, found
   let measured = isReused ? assessment.measured : withMissingReproduction(found.measured, task);
   if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined)
     measured = { ...measured, reproduction: { ...measured.reproduction, detail: withoutReproduction } };
+  if (measured?.reproduction?.status === 'passes' && found.omitsTests === true)
+    measured = { ...measured, reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths } };
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];
   const complete = { ...found, review, verifiedBy, ...(measured === undefined ? {} : { measured }) };
-  const shortfalls = shortfallReasons(run.spec.evidence?.require, completionEvidence(attempt, complete));
+  const completion = completionEvidence(attempt, complete, allowedKinds(run, task.spec));
+  const shortfalls = shortfallReasons(run.spec.evidence?.require, completion);
   return { ...complete, review: [...shortfalls, ...review] };
 }

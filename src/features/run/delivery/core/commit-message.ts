@@ -3,13 +3,15 @@
  * people and tools identify the commit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { completionText } from '../../../../core/protocol/completion.ts';
+import { completionText, requirementsLeftText } from '../../../../core/protocol/completion.ts';
 import type { Completion } from '../../verdict/core/completion.ts';
 
 const SUBJECT_MAX = 72; // the length that git's tools show without truncation
 const BODY_MAX = 4000;
 
 export const IDENTITY_TRAILER = 'Skein-Identity';
+/** Names the tree of a rebased commit whose label still holds. */
+export const RECHECKED_TRAILER = 'Skein-Rechecked';
 
 const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 
@@ -113,9 +115,11 @@ function verdictTrailers(
 ): string[] {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
+  const left = requirementsLeftText(evidence);
   return [
     `Skein-Verdict: ${verdictText(verdicts, later)}`,
     `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy, newTests, evidence))}`,
+    ...(left === '' ? [] : [`Skein-Requirements: ${left}`]),
     ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
   ];
 }

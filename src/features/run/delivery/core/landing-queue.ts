@@ -9,12 +9,12 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BatchEntry } from './batches.ts';
-import { isAssessed, usableReproduction } from '../../agents/core/turns.ts';
+import { isAssessed, isOutdated, usableReproduction } from '../../agents/core/turns.ts';
 import { commitMessage } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { clip } from '../../core/record-size.ts';
 import { queuedAttempt } from '../../core/records.ts';
-import { mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
+import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
 import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 
 /** How much of a task's text is searched for the names of failing tests. It is bounded because payloads are stored as records. */
@@ -140,7 +140,10 @@ export function checkPayload(
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   // An assessment still holds if the change is applied on the commit at which it was made.
-  const isMeasured = queuedAttempt(task, entry).assessment?.measured !== undefined && entry.onto === entry.base;
+  const attempt = queuedAttempt(task, entry);
+  const measured = attempt.assessment?.measured;
+  const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
+  const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
   return {
     run: spec.run,
     repository: spec.repository,
@@ -164,6 +167,7 @@ export function checkPayload(
     ...(mustCheckAlone(run, task)
       ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
       : {}),
+    ...(added === undefined ? {} : { addedTests: { tests: added.tests, paths: added.paths } }),
     ...(task.merge !== undefined || isMeasured ? {} : { evidence: evidenceRequest(run, task, entry.onto) }),
   };
 }
@@ -209,7 +213,7 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
     const evidence =
       later === 0
         ? {
-            ...taskEvidence(task, completionEvidence(queuedAttempt(task, entry), entry.found)),
+            ...taskEvidence(task, completionEvidence(queuedAttempt(task, entry), entry.found, allowedKinds(run, task.spec))),
             accepted: acceptedReviewReasons(task),
           }
         : NO_EVIDENCE;

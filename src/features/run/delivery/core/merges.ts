@@ -68,7 +68,7 @@ export function mergeText({ merge }: work.TaskRecord): string | null {
           'A listed file without markers is binary, or was deleted or renamed on one side: compare both commits with `git show`, and leave the right file.',
         ];
   return [
-    `The task itself is done, in commit ${onto}. Others have worked meanwhile, and their commit ${merge.commit} is now merged into your files.`,
+    `The change for this task is in commit ${onto}. Others have worked meanwhile, and their commit ${merge.commit} is now merged into your files.`,
     ...instructions,
     'Keep the intent of both sides, and change nothing else. Only edit files: do not run `git merge`, `git rebase` or `git reset`.',
   ].join('\n');

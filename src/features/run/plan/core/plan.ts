@@ -10,7 +10,8 @@
  *   agent 2                        ├─ parser ─┤        parser needs lexer: it waits for lexer's checks
  *   gate                 ├─ checks ─┤├ checks ┤├ checks ┤
  *
- * A task's reproduction and candidates take turns in its agent slot, and each adds one pass of the checks.
+ * A task's reproduction and candidates run at the same time in the slots that no task needs, and otherwise take turns in its own.
+ * Each adds one pass of the checks.
  *
  * Retries, conflicts, cloning and the initial baseline checks are not modelled. They can only make the run longer.
  */
@@ -120,7 +121,8 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
   if (!graph.ok || problems.length > 0) return { ok: false, problems };
 
-  const estimates = tasks.map((task) => estimateWork(task, input));
+  const slotsPerTask = Math.max(1, Math.floor(limits.agentsMax / tasks.length));
+  const estimates = tasks.map((task) => estimateWork(task, input, slotsPerTask));
   const sharedCheckTime = checks.reduce((sum, check) => sum + checkTime(check.name, input), 0);
   const checkTimes = tasks.map(
     (task) => checkPasses(task, input) * task.checks.reduce((sum, check) => sum + checkTime(check, input), sharedCheckTime),
@@ -169,7 +171,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     });
   }
   const gateTotal = checkTimes.reduce((total, ms) => total + ms, 0);
-  const sequential = estimates.reduce((total, estimate) => total + estimate.ms, gateTotal);
+  const sequential = tasks.reduce((total, task) => total + estimateWork(task, input, 1).ms, gateTotal);
   const makespan = schedule.makespan;
   const summary = {
     rows,
@@ -222,9 +224,9 @@ function hashPlan(
 const SPEEDUP_TENTHS_MIN = 13;
 
 /** Estimates the time of the attempts that a task takes if none fails. */
-function estimateWork(task: work.TaskSpec, input: PlanInput): { ms: number; source: PlanRow['source'] } {
+function estimateWork(task: work.TaskSpec, input: PlanInput, slots: number): { ms: number; source: PlanRow['source'] } {
   const { ms, source } = estimateAttempt(task, input);
-  return { ms: ms * attemptCounts(input, task).least, source };
+  return { ms: ms * Math.ceil(attemptCounts(input, task).least / slots), source };
 }
 
 /** A run that demands evidence checks each reproduction and candidate on its own, and then the landing. */
@@ -292,7 +294,8 @@ function formatRecommendation(
       ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
       : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
-  if (tasks === 1) return `Sequential: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
+  if (tasks === 1)
+    return `${makespan < sequential ? 'Parallel' : 'Sequential'}: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
     const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;

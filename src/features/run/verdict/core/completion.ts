@@ -4,6 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { evidenceLabel } from './evidence-label.ts';
+import { untestedRequirements } from './requirements.ts';
 
 export interface Completion {
   /** Tests or checks that failed before the change and pass with it. */
@@ -28,21 +29,61 @@ const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'incomplete',
 ]);
 
+/** The kinds of review reason that say nothing about the change's diff, or that follow from its evidence. */
+const NOT_FROM_SCREENING: ReadonlySet<work.ReviewKind> = new Set([
+  'unusable-check',
+  'reviewer',
+  'quarantine',
+  'regeneration',
+  'reproduction',
+  'weak-evidence',
+]);
+
 /**
  * Returns the evidence for an attempt. `review` and `flagged` are what screening found in its diff. `found` is what the checks
- * reported when the change was in the queue for landing.
+ * reported when the change was in the queue for landing. The `allowed` kinds are no reason for a hold.
  */
 export function completionEvidence(
   attempt: Pick<work.AttemptRecord, 'review' | 'flagged'>,
   found: work.LandingEntry['found'],
+  allowed: readonly work.ReviewKind[] = [],
 ): Completion {
   const { verifiedBy = [], newTests, measured } = found ?? {};
   const proof = isDiscredited(attempt, found)
     ? { verifiedBy: [] }
     : { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
-  return measured === undefined
-    ? proof
-    : { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured) } };
+  if (measured === undefined) return proof;
+  const isHeld = [...(attempt.review ?? []), ...(found?.review ?? [])].some(
+    (reason) => !NOT_FROM_SCREENING.has(reason.kind) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
+  );
+  return { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured, isHeld) } };
+}
+
+/** The label to store with an assessment. */
+export function assessedLabel(
+  attempt: work.AttemptRecord,
+  found: work.LandingEntry['found'],
+  allowed: readonly work.ReviewKind[],
+): work.EvidenceLabel {
+  return completionEvidence(attempt, found, allowed).evidence?.label ?? 'unverified';
+}
+
+/** The evidence of an attempt on its own base, with the label that it got then. Undefined if it was not assessed. */
+export function assessedEvidence(attempt: work.AttemptRecord): work.Evidence | undefined {
+  const { verifiedBy, evidence } = completionEvidence(attempt, attempt.assessment);
+  return evidence && { ...evidence, label: attempt.assessment!.label ?? unstoredLabel(verifiedBy, evidence) };
+}
+
+/** 0.4.0 stored no label with an assessment. It derived one when reading, and then also demanded that the tests catch faults. */
+function unstoredLabel(verifiedBy: readonly string[], measured: work.Measurements): work.EvidenceLabel {
+  const { hunks, mutants, notMeasured } = measured;
+  const isStrong =
+    hunks?.survived === 0 &&
+    mutants !== undefined &&
+    mutants.survived <= mutants.caught &&
+    hunks.caught + mutants.caught > 0 &&
+    notMeasured.every(({ what }) => what === 'lines');
+  return evidenceLabel(verifiedBy, measured, !isStrong);
 }
 
 /** Whether screening or the checks suggest that the attempt's tests pass although the work is not done. */
@@ -68,7 +109,9 @@ export function withMissingReproduction(
   { reproduction }: work.TaskRecord,
 ): work.Measurements | undefined {
   if (measured === undefined || reproduction === undefined || !('missing' in reproduction)) return measured;
-  return { ...measured, reproduction: missingReproduction(reproduction.author, reproduction.missing) };
+  const { author, missing, requirements } = reproduction;
+  const listed = requirements === undefined ? {} : { requirements: untestedRequirements(requirements) };
+  return { ...measured, reproduction: { ...missingReproduction(author, missing), ...listed } };
 }
 
 export function missingReproduction(author: string, why: string): work.ReproductionResult {

@@ -2,6 +2,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { formatLineRange } from './evidence-label.ts';
 import { escapeMarkdown, fenced, oneLine, shortened } from './markdown-text.ts';
+import { WHOLE_TASK } from './requirements.ts';
 
 const NAME_CHARS_MAX = 160;
 const REASON_CHARS_MAX = 300;
@@ -16,22 +17,28 @@ export const NOT_MEASURED = 'test strength not measured';
 
 type Described = work.Measurements & Pick<work.Evidence, 'candidates'>;
 
-/** A few short lines of plain text. A change without code, a reproduction or rivals has none. */
-export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'normal'): string[] {
+/**
+ * A few short lines of plain text. A change without code, a reproduction or rivals has none. Without `withResult`, the reproduction's
+ * failing tests are left out.
+ */
+export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'normal', withResult = true): string[] {
   return [
-    ...reproductionLines(evidence.reproduction, NAMED[detail]),
+    ...(withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : []),
+    ...requirementLines(evidence.reproduction?.requirements ?? []),
+    ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
     ...strengthLines(evidence, detail),
     ...differenceLines(evidence.candidates, NAMED[detail]),
   ].map(oneLine);
 }
 
-/** Only the gaps in the evidence: a failing reproduction, the code that no test checks, and what was not measured. */
+/** Only the gaps in the evidence: a failing reproduction, the requirements and the code that no test checks, and what was not measured. */
 export function uncheckedLines(measured: work.Measurements | undefined): string[] {
   if (measured === undefined) return [NOT_MEASURED];
   const { reproduction, hunks, notMeasured } = measured;
   const failing = reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
+  const open = requirementLines((reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown'));
   const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
-  return [...failing, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
+  return [...failing, ...open, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
 }
 
 /** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */
@@ -43,7 +50,7 @@ export function evidenceMarkdown(evidence: Described): string {
 
 function reproductionLines(reproduction: work.ReproductionResult | undefined, named: number): string[] {
   if (reproduction === undefined) return [];
-  const { status, total, failed, failing } = reproduction;
+  const { status, total, failed, failing, notRunByChecks = [] } = reproduction;
   const reason = shortened(reproduction.detail.trim(), REASON_CHARS_MAX);
   if (status === 'missing') return [reason === '' ? 'no reproduction' : `no reproduction: ${reason}`];
   if (status === 'fails') {
@@ -53,7 +60,29 @@ function reproductionLines(reproduction: work.ReproductionResult | undefined, na
   return [
     `reproduction: ${counted(total, 'test')} failed before and ${total === 1 ? 'passes' : 'pass'} now`,
     ...(reason === '' ? [] : [`the reproduction is not part of the change: ${reason}`]),
+    ...(notRunByChecks.length === 0
+      ? []
+      : [
+          `no check reports the tests in ${listed(notRunByChecks, notRunByChecks.length, named)}: add them to one, or they protect nothing`,
+        ]),
   ];
+}
+
+function requirementLines(requirements: readonly work.RequirementResult[]): string[] {
+  return requirements.flatMap(({ text, status, tests, why = '' }) => {
+    if (text === WHOLE_TASK) return [];
+    if (status === 'left') return `left to the reviewer: ${text} (${why})`;
+    return `${status === 'shown' ? 'shown by' : 'failing in'} ${counted(tests, 'test')}: ${text}`;
+  });
+}
+
+function correctionLines(correction: work.Correction | undefined, named: number): string[] {
+  if (correction === undefined) return [];
+  const lines = correction.diff.split('\n');
+  const shown = lines.slice(0, 2 * named + 1).map((line) => shortened(line, NAME_CHARS_MAX));
+  const more = lines.length > shown.length ? [`and ${counted(lines.length - shown.length, 'more line')}`] : [];
+  const [first = 'nothing but whitespace', ...rest] = shown.filter((line) => line !== '');
+  return [`its author corrected the reproduction after seeing it fail: ${first}`, ...rest, ...more];
 }
 
 function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): string[] {

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { isContender } from '../../core/records.ts';
-import { completionEvidence, isDiscredited } from './completion.ts';
+import { assessedEvidence, isDiscredited } from './completion.ts';
 import { allReviewReasons } from './review.ts';
 
 const DIFFERENCES_MAX = 10;
@@ -58,7 +58,7 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
 function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.CrossTest[]): [work.RankingCriterion, number][] {
   const assessment = attempt.assessment!;
   const { reproduction, hunks, mutants } = assessment.measured ?? {};
-  const { evidence } = completionEvidence(attempt, assessment);
+  const evidence = assessedEvidence(attempt);
   const passesNone = reproduction?.status === 'fails' && reproduction.tests.every((test) => reproduction.failing.includes(test));
   return [
     ['screening', Number(isDiscredited(attempt, assessment))],

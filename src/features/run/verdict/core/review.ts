@@ -5,6 +5,7 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
+import { REVIEW_KINDS } from '../../../../core/protocol/review-kinds.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { clip } from '../../core/record-size.ts';
 import { isDisproved } from './completion.ts';
@@ -61,6 +62,10 @@ export function isAllowed(run: RunSettings, task: work.TaskSpec | null, kind: wo
   const allowed = [...(run.spec.allow ?? []), ...(task?.allow ?? [])];
   // Allowing dependencies implies allowing the lock file, because a new dependency changes it.
   return allowed.includes(kind) || (kind === 'lock-file' && allowed.includes('dependency'));
+}
+
+export function allowedKinds(run: RunSettings, task: work.TaskSpec): work.ReviewKind[] {
+  return REVIEW_KINDS.filter((kind) => isAllowed(run, task, kind));
 }
 
 /**

@@ -3,13 +3,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, Places, PureThread } from '../../../../runtime/embedded/index.ts';
-import { type FileVersion, TreeEditor } from '../../checks/io/index.ts';
+import { type FileVersion, readVerdicts, TreeEditor } from '../../checks/io/index.ts';
 import { commitTree, runtimeGit } from '../../workspace/io/repository/compose.ts';
 import { git, gitFailure, gitOk, type GitOptions } from '../../workspace/io/repository/git.ts';
+import { namesOfTest } from '../core/requirements.ts';
+import { baseName } from '../core/screening/file-roles.ts';
 import { screenOutput } from '../screened-output.ts';
 import { readReproductionFiles, type ReproductionFile } from './reproduction-files.ts';
 
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
+type Check = ActivityFunction<work.CheckPayload, work.CheckResult>;
 
 /** Wraps `work.compose`. The tests are screened like any other edit, since an agent wrote them. */
 export function withReproduction(
@@ -35,6 +38,24 @@ export function withReproduction(
     const { review = [] } = await screenOutput(pure, output, options, io);
     const committed = await commitTree(io, places, payload, tree);
     return committed.ok ? { ...composed, ...committed, addedTests: { review } } : committed;
+  };
+}
+
+/** Wraps `work.check`, to find out whether any check runs the tests that were added to the commit. */
+export function findingOmittedTests(check: Check): Check {
+  return async (payload, io) => {
+    const result = await check(payload, io);
+    if (payload.addedTests === undefined || result.violations.length > 0) return result;
+    const testsIn = async (blob: work.CheckResult['blob']): Promise<string[]> =>
+      (await readVerdicts(io.blobs, blob)).flatMap(({ tests }) => Object.keys(tests ?? {}));
+    const known = new Set(await testsIn(payload.baseline));
+    const added = (await testsIn(result.blob)).filter((test) => !known.has(test));
+    const { tests, paths } = payload.addedTests;
+    // Either command may put more in front of a test's name than the other. A plain script is reported by its file.
+    const isRun =
+      [...tests, ...paths.map(baseName)].some((name) => namesOfTest(name, added).length > 0) ||
+      added.some((name) => namesOfTest(name, tests).length > 0);
+    return isRun ? result : { ...result, omitsTests: true };
   };
 }
 

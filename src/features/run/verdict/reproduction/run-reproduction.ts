@@ -1,5 +1,5 @@
 /**
- * Runs a reproduction: first without the change, to establish that it fails for the task's reason, and then with the change.
+ * Runs a reproduction: first without the change, to establish that it fails, and then with the change.
  * The results are never cached by tree, because the reproduction's files are not part of any tree.
  */
 import type { work } from '../../../../core/contracts/index.ts';
@@ -15,8 +15,8 @@ import {
 } from '../../checks/io/index.ts';
 import { clip } from '../../core/record-size.ts';
 import { missingReproduction } from '../core/completion.ts';
-import { failuresWithoutChange, type ReproductionRun, remainingFailures } from '../core/reproduction-rules.ts';
-import { hasCompileError, missingNames } from '../load-errors.ts';
+import { type Failure, failuresWithoutChange, type ReproductionRun, remainingFailures } from '../core/reproduction-rules.ts';
+import { requirementResults, type TestOutcomes } from '../core/requirements.ts';
 import { type ReproductionFile, readReproductionFiles, writeReproductionFiles } from './reproduction-files.ts';
 
 const COMMAND_TIMEOUT_MS = 600_000;
@@ -25,7 +25,6 @@ const NAMES_MAX = 10;
 const NAME_CHARS_MAX = 200;
 const REASON_CHARS_MAX = 400;
 const DETAIL_CHARS_MAX = 4000;
-const MISSING_MODULE = /(?:No module named|Cannot find (?:module|package)) '([^']+)'|\bundefined: (?:\w+\.)?(\w+)/g;
 
 /** Where a reproduction runs. `baseline` has the verdicts of the run's checks without the change and without the reproduction. */
 export interface ReproductionSite {
@@ -44,12 +43,12 @@ export type Validated =
 
 /**
  * Runs the reproduction twice on `site.target.tree`, which must not contain the change. It is valid if the same tests fail both
- * times, and for the task's reason. `taskText` is null if that reason need not be shown, because a person chose the tests.
+ * times, and print the text `expect` unless that is null.
  */
 export async function validateReproduction(
   site: ReproductionSite,
   reproduction: work.Reproduction,
-  taskText: string | null,
+  expect: string | null,
 ): Promise<Validated> {
   const refuse = (why: string, verdicts: readonly Verdict[] = []): Validated => ({
     ok: false,
@@ -66,8 +65,8 @@ export async function validateReproduction(
   const repeated = failuresWithoutChange(toRun(site, second));
   if (JSON.stringify(failures) !== JSON.stringify(repeated)) return refuse('its tests fail differently each time', second);
   const failed = first.filter(({ check }) => failures.some((failure) => failure.check === check));
-  const problem = taskText === null ? null : otherReason(await readOutput(site.io, failed), reproduction.expect, taskText);
-  if (problem !== null) return refuse(problem, failed);
+  if (expect !== null && !(await readOutput(site.io, failed)).includes(expect))
+    return refuse(`its failures do not show the expected text "${expect}"`, failed);
   const failsAt = { tree: site.target.tree, verdicts: await site.io.blobs.put(JSON.stringify(first)) };
   return { ok: true, reproduction: { ...reproduction, failsAt } };
 }
@@ -81,7 +80,7 @@ export interface Tried {
 
 /** Runs the reproduction on `site.target.tree`, which is `parentTree` with the change. A failure is confirmed by a second run. */
 export async function tryReproduction(site: ReproductionSite, given: work.Reproduction, parentTree: string): Promise<Tried> {
-  const { author, paths } = given;
+  const { author, paths, correction } = given;
   // The reproduction was written for an earlier commit. Another change may have fixed its cause since.
   const validated: Validated =
     given.failsAt?.tree === parentTree
@@ -97,7 +96,8 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
   const files = await readReproductionFiles(site.io.blobs, given);
   const isFailing = (verdicts: readonly Verdict[]): boolean => remainingFailures(before, verdicts).length > 0;
   const verdicts = (await runInPrivateCheckout(site, given, files, 2, isFailing)).at(-1)!;
-  const failing = remainingFailures(before, verdicts).map(displayName);
+  const failures = remainingFailures(before, verdicts);
+  const failing = failures.map(displayName);
   // If the tests did not load without the change, only the run with the change can name them.
   const tests = failuresWithoutChange(before).flatMap((failure) => {
     const now = verdicts.find(({ check }) => check === failure.check);
@@ -114,23 +114,25 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
     failed: failing.length,
     failing: failing.slice(0, NAMES_MAX),
     detail: failing.length === 0 ? '' : outputTail(verdicts),
+    requirements: requirementResults(given.requirements, testOutcomes(before, verdicts, failures)),
+    ...(correction === undefined ? {} : { correction }),
   };
   return { result, files, verdicts };
 }
 
-/**
- * Returns why the failure in `output` is not the one that the task describes, or null. The author can state the failure
- * (`expect`). Without that, a failure to load counts only if it names something that the task asks for.
- */
-function otherReason(output: string, expect: string | null, taskText: string): string | null {
-  if (expect !== null) return output.includes(expect) ? null : `its failures do not show the expected text "${expect}"`;
-  const modules = [...output.matchAll(MISSING_MODULE)].map(
-    ([, module, name]) => name ?? module!.replace(/^.*\/|\.[cm]?[jt]sx?$/g, ''),
-  );
-  const names = [...missingNames(output), ...modules];
-  if (names.some((name) => taskText.includes(name))) return null;
-  if (names.length > 0) return `it fails because ${names[0]} is missing, which the task does not mention`;
-  return hasCompileError(output) ? 'it fails because its tests do not compile or load' : null;
+/** `verdicts` are those with the change, and `failures` what still fails there. */
+function testOutcomes(before: ReproductionRun, verdicts: readonly Verdict[], failures: readonly Failure[]): TestOutcomes {
+  const known = new Set(before.baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
+  const passedBefore = new Set(before.verdicts.flatMap((verdict) => testsInState(verdict as Verdict, 'pass')));
+  const failedBefore = new Set(failuresWithoutChange(before).map(({ test }) => test));
+  // A test of the repository may have the same name as one of the reproduction.
+  const passing = verdicts
+    .flatMap((verdict) => testsInState(verdict, 'pass'))
+    .filter((test) => failedBefore.has(test) || !known.has(test));
+  const failing = failures.flatMap(({ test }) => test ?? []);
+  const isNamed = failures.length === 0 ? passing.length > 0 : failing.length === failures.length;
+  const whole = failures.length === 0 ? 'passes' : 'fails';
+  return { repaired: passing.filter((test) => !passedBefore.has(test)), failing, passing, whole: isNamed ? null : whole };
 }
 
 /**

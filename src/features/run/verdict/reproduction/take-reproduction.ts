@@ -16,6 +16,8 @@ import { git, gitOk, type GitOptions, makeGitDirectory, repositoryAt } from '../
 import { changedFolders, collectTree, diffTrees } from '../../workspace/io/repository/take.ts';
 import { readAttemptFence } from '../../workspace/io/repository/workspace.ts';
 import { isTestFile } from '../core/screening/file-roles.ts';
+import { describeCorrection } from './describe-correction.ts';
+import { NO_MANIFEST, parseManifest } from './manifest.ts';
 import {
   readReproductionFiles,
   type ReproductionFile,
@@ -26,11 +28,6 @@ import { validateReproduction } from './run-reproduction.ts';
 
 const FILES_MAX = 200;
 const BYTES_MAX = 4 * 1024 * 1024;
-const COMMAND_CHARS_MAX = 4096;
-const EXPECT_CHARS_MAX = 400;
-
-type Manifest = Pick<work.Reproduction, 'command' | 'expect'>;
-const NO_MANIFEST: Manifest = { command: null, expect: null };
 
 /** The variant of `work.take` for a payload with `reproductionBy`. */
 export async function takeReproduction(
@@ -59,6 +56,15 @@ export async function takeReproduction(
     folders: changedFolders(files),
     patch: await io.blobs.put(diff ?? ''),
   };
+  const author = payload.reproductionBy!;
+  const isValid = typeof manifest !== 'string';
+  const { nothing, ...described } = isValid ? manifest : NO_MANIFEST;
+  const { requirements } = described;
+  const isUntestable = requirements?.every(({ tests: names }) => names.length === 0) === true;
+  if (files.length === 0 && (nothing !== null || isUntestable)) {
+    const missing = `there is nothing to reproduce: ${nothing ?? 'no test is possible'}`;
+    return { ...taken, violations: [], noReproduction: { author, missing, ...(requirements && { requirements }) } };
+  }
   if (files.length === 0) {
     const others = tests.left.filter((path) => path !== REPRODUCTION_MANIFEST);
     const detail = `${others[0]} is not a test file: put the tests in a test folder, or in a file with "test" in its name`;
@@ -72,11 +78,10 @@ export async function takeReproduction(
     return { ...taken, violations: [{ rule: 'too-large', detail }] };
   }
   const stored = await storeReproductionFiles(io.blobs, await readFiles(io, options, tests.tree, files));
-  const isValid = typeof manifest !== 'string';
   return {
     ...taken,
     violations: [...tests.violations, ...(isValid ? [] : [{ rule: 'not-reproduced', detail: manifest } as const])],
-    reproduction: { author: payload.reproductionBy!, ...stored, ...(isValid ? manifest : NO_MANIFEST) },
+    reproduction: { author, ...stored, ...described },
   };
 }
 
@@ -88,9 +93,9 @@ export function withDraft(
     const workspace = await prepare(payload, io);
     if (payload.draft === undefined) return workspace;
     await writeReproductionFiles(workspace.path, await readReproductionFiles(io.blobs, payload.draft));
-    const { command, expect } = payload.draft;
-    if (command !== null || expect !== null)
-      await writeFile(join(workspace.path, REPRODUCTION_MANIFEST), `${JSON.stringify({ command, expect })}\n`);
+    const { command, expect, requirements } = payload.draft;
+    if ((command ?? expect ?? requirements) !== undefined)
+      await writeFile(join(workspace.path, REPRODUCTION_MANIFEST), `${JSON.stringify({ command, expect, requirements })}\n`);
     return { ...workspace, applied: true };
   };
 }
@@ -103,27 +108,18 @@ export async function vetReproduction(checks: Checks, payload: work.VetPayload, 
     return spec === undefined ? [] : [{ ...verdict, spec }];
   });
   const site = { checks, target: payload, baseline, unstable: payload.unstable, io };
-  const validated = await validateReproduction(site, payload.reproduction!, `${payload.task.title}\n${payload.task.text}`);
+  const validated = await validateReproduction(site, payload.reproduction!, payload.reproduction!.expect);
   const result = { closed: [], more: 0, testFiles: payload.paths.length, durationMs: Math.round(performance.now() - started) };
-  if (validated.ok) return { ...result, violations: [], failure: '', reproduction: validated.reproduction };
-  return { ...result, violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }], failure: validated.why };
-}
-
-/** Returns the manifest's settings, or what is wrong with it. */
-function parseManifest(content: Buffer | null): Manifest | string {
-  if (content === null) return NO_MANIFEST;
-  let parsed: Partial<Record<keyof Manifest, unknown>> | null;
-  try {
-    parsed = JSON.parse(content.toString('utf8').replace(/^\uFEFF/, '')) as typeof parsed;
-  } catch {
-    return `${REPRODUCTION_MANIFEST} is not valid JSON`;
-  }
-  const { command = null, expect = null } = parsed ?? {};
-  const isText = (value: unknown, max: number): value is string | null =>
-    value === null || (typeof value === 'string' && value.length <= max && value.isWellFormed() && !value.includes('\0'));
-  if (!isText(command, COMMAND_CHARS_MAX) || !isText(expect, EXPECT_CHARS_MAX))
-    return `in ${REPRODUCTION_MANIFEST}, "command" must be text of at most ${COMMAND_CHARS_MAX} characters, and "expect" of at most ${EXPECT_CHARS_MAX}`;
-  return { command: command?.trim() || null, expect: expect?.trim() || null };
+  if (!validated.ok)
+    return { ...result, violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }], failure: validated.why };
+  const { corrects } = payload;
+  const passed = { ...result, violations: [], failure: '' };
+  if (corrects === undefined) return { ...passed, reproduction: validated.reproduction };
+  // The list stays as it was written before any change was seen.
+  const { requirements: _edited, ...corrected } = validated.reproduction;
+  const { requirements } = corrects.original;
+  const correction = await describeCorrection(io.blobs, corrects, corrected);
+  return { ...passed, reproduction: { ...corrected, ...(requirements && { requirements }), correction } };
 }
 
 /** Reads the regular files among `changed`. A link could point anywhere, so it is left out. */

@@ -59,15 +59,16 @@ export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Re
 /** The other side of a change that fails its reproduction: the tests, and how they fail. */
 function reproductionLines({ reproduction, evidence }: Review['held'][number], style: Style): string[] {
   if (reproduction === undefined) return [];
-  const { author = 'an agent', detail = '' } = evidence?.reproduction ?? {};
+  const { author = 'an agent', detail = '', status, correction } = evidence?.reproduction ?? {};
+  const hasPassed = status === 'passes' && correction !== undefined;
   return [
     style.paint('strong', `the reproduction, by ${clean(author)}, who never saw the change`),
     ...('patch' in reproduction
       ? diffLines(reproduction.patch, style)
       : [`its tests are not shown: ${clean(reproduction.omitted)}`]),
     '',
-    style.paint('strong', 'its failure with the change'),
-    ...detail
+    style.paint('strong', hasPassed ? 'its correction' : 'its failure with the change'),
+    ...(hasPassed ? correction.diff : detail)
       .trimEnd()
       .split('\n')
       .map((line) => `  ${spellOut(stripVTControlCharacters(line))}`),

@@ -12,7 +12,7 @@ import { plural } from '../../../shared/terminal.ts';
 
 export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const ready = await prepareRunFromFlags(flags, surface);
+  const ready = await prepareRunFromFlags(flags, surface, { mayAsk: !json && flags.text('plan') === null });
   if (!ready.ok) return failUnprepared(flags, ready.problem, surface, json);
   const { fleet, prepared, settings } = ready.value;
   const missingAgent = missingAgentProblem(prepared, flags);

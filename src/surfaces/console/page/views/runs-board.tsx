@@ -90,7 +90,7 @@ function drawCard(
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
   const isTruncated = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
   // Leave out what the label's badge already says.
-  const remark = note.replace(/^confirmed(?: \((.*)\))?$/, '$1').replace('; completion not verified', '');
+  const remark = note.replace(/^confirmed \((.*?)\)/, '$1').replace(/^(?:confirmed;|unproven:) /, '');
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
       <h3>{href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}</h3>

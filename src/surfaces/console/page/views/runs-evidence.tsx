@@ -13,8 +13,12 @@ interface Labelled {
 }
 
 const LABELS: Readonly<Record<NonNullable<Labelled['label']>, readonly [word: string, tone: Tone, meaning: string]>> = {
-  confirmed: ['confirmed', 'ok', 'An independent reproduction passes, and the tests catch faults in the changed code.'],
-  verified: ['verified', 'ok', "A test fails without the change and passes with it. The change's author may have written it."],
+  confirmed: ['confirmed', 'ok', 'An independent reproduction passes, and screening found no reason for a hold.'],
+  verified: [
+    'verified',
+    'ok',
+    "A test fails without the change and passes with it. Usually the change's own author wrote that test.",
+  ],
   unverified: ['unproven', 'busy', 'No test shows that the task is done.'],
 };
 
@@ -90,9 +94,13 @@ export function Disagreement({ reproduction, said }: { readonly reproduction: Re
         <ReproductionTests reproduction={reproduction} />
       </Panel>
       <Panel title="Its failure with the change">
-        <div class="code" role="group" aria-label="The failure of the reproduction" tabindex={0}>
-          <Ansi text={reproduction.failure} />
-        </div>
+        {reproduction.failure === '' ? (
+          <p>It passes since its author corrected it. The evidence shows the correction.</p>
+        ) : (
+          <div class="code" role="group" aria-label="The failure of the reproduction" tabindex={0}>
+            <Ansi text={reproduction.failure} />
+          </div>
+        )}
         {said !== '' && (
           <>
             <p class="dim">The last message of the agent that made the change:</p>

@@ -68,11 +68,11 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
 }
 
 /**
- * The body of the page. `change` is the commit of the latest change, and `completion` says what shows that the work is complete.
+ * The body of the page. `change` is the commit of the latest change, and `standing` says what shows that the work is complete.
  */
 function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
-  const lines = [...(state === 'held' ? [] : [task.completion]), ...task.evidence].filter(Boolean);
+  const lines = [...(state === 'held' ? [] : [task.standing]), ...task.evidence].filter(Boolean);
   const facts = {
     Instructions: text && (
       <span class="runs-text">

@@ -83,7 +83,7 @@ function LandingPlan({ run, runBranch }: { readonly run: string; readonly runBra
         </ul>
         {how === 'rebase' && unproven < changes.length && (
           <Notice tone="busy">
-            The labels describe the commits on <code>{runBranch}</code>. After the rebase onto {yours}, only the checks run again.
+            After the rebase of <code>{runBranch}</code> onto {yours}, a change keeps its label only if its tests still pass.
           </Notice>
         )}
         {notes.map((note) => (

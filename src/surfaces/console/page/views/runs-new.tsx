@@ -83,7 +83,7 @@ export function NewRunView(): View {
   );
 }
 
-function NewRun({ agents, files, filesTotal, costMax, costDayMax }: Options): View {
+function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: Options): View {
   const [isFile, setIsFile] = useState(false);
   const [planned, setPlanned] = useState<Planned | null>(null);
   const { isPending, problem, start } = useAction();
@@ -100,6 +100,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax }: Options): Vi
     const choice = {
       ...(isFile ? { file: text('file') } : { task: text('task') }),
       agents: form.getAll('agent') as string[],
+      reproduce: form.has('reproduce'),
       ...(text('usd') === '' ? {} : { costMax: Math.round(Number(text('usd')) * 1e6) }),
     };
     void start(async () => {
@@ -147,6 +148,16 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax }: Options): Vi
               </label>
             ))}
           </fieldset>
+          <fieldset>
+            <legend>Evidence</legend>
+            <label>
+              <input type="checkbox" name="reproduce" defaultChecked={reproduce} />
+              <span>
+                <b>Write a reproduction</b>{' '}
+                <span class="dim">Tests from the task, by an agent that never sees the change. One more attempt per task.</span>
+              </span>
+            </label>
+          </fieldset>
           <label class="field">
             Cost limit in USD, if lower than {formatCost(costMax)}
             <input name="usd" type="number" step="any" min={0} max={costMax / 1e6} />
@@ -172,7 +183,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax }: Options): Vi
 
 /** The paid attempts that the settings for evidence add to a task, or an empty text. */
 function extraAttempts({ reproduce, candidates }: Plan): string {
-  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`].filter(Boolean).join(', then ');
+  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`].filter(Boolean).join(' and ');
 }
 
 function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly costDayMax: number | null }): View {

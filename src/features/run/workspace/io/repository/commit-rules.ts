@@ -21,7 +21,10 @@ export interface CommitRules {
    * Returns a new message for a commit that was rebased, so that its tree differs from the one on the run's branch. `later` is
    * the number of commits that follow it in the plan.
    */
-  readonly rebased?: (message: string, later: number) => string;
+  readonly rebased?: (
+    commit: { readonly task: string; readonly tree: string; readonly message: string },
+    later: number,
+  ) => string;
 }
 
 /** Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing failed. */
@@ -37,7 +40,7 @@ export async function applyCommitRules(
   const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
   for (const [i, { task, was, commit }] of plan.commits.entries()) {
     const [before, draft] = [await readCommit(io, was, inside), await readCommit(io, commit, inside)];
-    const message = before.tree === draft.tree ? undefined : rules.rebased?.(draft.message, plan.commits.length - 1 - i);
+    const message = before.tree === draft.tree ? undefined : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
     drafts.push({ ...draft, task, parent: draft.parents[0]!, message: message ?? draft.message });
   }
   const notes: string[] = [];

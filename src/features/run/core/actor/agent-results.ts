@@ -1,0 +1,92 @@
+/** Charges an agent that has ended, and records its result in the task's last attempt. The caller stores the record. */
+import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
+import { attemptShare } from '../../agents/core/rivals.ts';
+import { failureText } from '../../verdict/core/failure-text.ts';
+import { agentSpending, describeAgentFailure, interruptedSpending } from '../outcomes.ts';
+import { lastAttempt, withAttempt } from '../records.ts';
+import type { Metering } from './metering.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+
+/** How many characters from the end of the agent's final message (`said`) are kept. */
+const FINAL_MESSAGE_CHARS_MAX = 2000;
+
+export interface AgentEnd {
+  /**
+   * `finished`: its diff is to be collected, even if it failed. `interrupted`: a provider or a limit stopped it, as `detail` says,
+   * and it may continue. `abandoned`: the same, but its work must not be used.
+   */
+  readonly how: 'finished' | 'interrupted' | 'abandoned';
+  readonly task: work.TaskRecord;
+  readonly cost: number | null;
+  readonly detail: string;
+}
+
+export class AgentResults {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #metering: Metering;
+
+  constructor(state: RunState, stopping: Stopping, metering: Metering) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#metering = metering;
+  }
+
+  record(task: work.TaskRecord, result: work.AgentResult): AgentEnd {
+    const { run } = this.#state.active.spec;
+    const { decisionRecord, over, machine, provider } = result;
+    const said = result.said?.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '');
+    const attempt = {
+      ...lastAttempt(task),
+      ...estimateFlag([result]),
+      ...(decisionRecord === undefined ? {} : { decisionRecord }),
+      ...(said === undefined ? {} : { said }),
+    };
+    const cost = this.#metering.charge(task, agentSpending(result));
+    const interrupted = { ...withAttempt(task, attempt), session: result.session ?? task.session };
+    // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
+    const touched: work.Violation[] = result.touched.map((detail) => ({ rule: 'repository-touched', detail }));
+    const violations = [...touched, ...(result.violations ?? [])];
+    // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
+    if (provider !== undefined && violations.length === 0)
+      return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.providerRefused(attempt.agent, provider) };
+    this.#metering.providerServed(attempt.agent);
+    if (over !== undefined && over.scope !== 'attempt') {
+      // The exceeded limit belongs to the agent or the whole run, so the attempt does not count as failed.
+      const detail = formatExceededLimit(over, run);
+      this.#stopping.stop('limit', detail, false);
+      return violations.length === 0
+        ? { how: 'interrupted', task: interrupted, cost, detail }
+        : { how: 'abandoned', task, cost, detail };
+    }
+    const finished = withAttempt(task, {
+      ...attempt,
+      cost,
+      durationMs: result.durationMs,
+      violations,
+      failure: violations.length > 0 ? failureText({ violations }) : describeAgentFailure(result, run),
+      ...(machine === undefined ? {} : { machine }),
+      ...(over === undefined ? {} : { over }),
+    });
+    return { how: 'finished', task: { ...finished, session: result.session, metered: null }, cost, detail: '' };
+  }
+
+  /** Charges an agent that was running and gave no result, by what it has reported so far. */
+  chargeUnfinished(task: work.TaskRecord): Pick<AgentEnd, 'task' | 'cost'> {
+    const attempt = lastAttempt(task);
+    const agent = agentNamed(this.#state.active.spec, attempt.agent);
+    const spending = interruptedSpending(agent, task.metered, attempt.budget ?? null);
+    return { task: withAttempt(task, { ...attempt, ...estimateFlag([spending]) }), cost: this.#metering.charge(task, spending) };
+  }
+
+  /**
+   * Whether an interrupted attempt can be continued. It cannot if the task has rivals, which must all start from the same base. Nor
+   * can a `recorded` agent, which replays a stored patch.
+   */
+  isResumable(task: work.TaskRecord): boolean {
+    return !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, lastAttempt(task).agent)?.kind !== 'recorded';
+  }
+}

@@ -1,0 +1,45 @@
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { wantsReproduction } from '../../../src/surfaces/cli/run/reproduce-question.ts';
+
+function person(...answers) {
+  const repository = mkdtempSync(join(tmpdir(), 'question-'));
+  onTestFinished(() => rmSync(repository, { recursive: true }));
+  const questions = [];
+  const ask = async (question, onClose) => (questions.push(question), answers.shift() ?? onClose);
+  const wants = ({ kind = 'preset', isTTY = true, env = {}, request = {}, mayAsk = true } = {}) => {
+    const spec = { repository, agents: [{ kind, only: null, attemptPrice: 250_000 }], tasks: [{ given: true }] };
+    return wantsReproduction(request, { spec }, { stdout: { isTTY }, stderr: { isTTY: true }, env, ask }, mayAsk);
+  };
+  return { wants, questions, hasState: () => existsSync(join(repository, '.skein')) };
+}
+
+describe('the question about reproductions', () => {
+  it.each([
+    [[''], true],
+    [['N'], false],
+    [['maybe', 'yes'], true],
+  ])('is asked once, with the cost, and %j means %s', async (answers, expected) => {
+    const { wants, questions } = person(...answers);
+    expect([await wants(), await wants(), await wants({ mayAsk: false })]).toEqual([expected, expected, expected]);
+    expect(questions).toHaveLength(answers.length);
+    expect(questions[0]).toContain('$0.25');
+  });
+
+  it.each([{ isTTY: false }, { env: { CI: 'true' } }, { kind: 'shell' }, { request: { reproduce: false } }])(
+    'is not asked, and an earlier yes does not count, with %j',
+    async (situation) => {
+      const { wants, questions } = person('y');
+      expect([await wants(situation), questions]).toEqual([false, []]);
+      expect([await wants(), await wants(situation)]).toEqual([true, false]);
+    },
+  );
+
+  it('starts and stores nothing after Ctrl-C', async () => {
+    const { wants, hasState } = person();
+    await expect(wants()).rejects.toThrow('nothing was started');
+    expect(hasState()).toBe(false);
+  });
+});
