@@ -14,6 +14,7 @@ const TIMED_EVERY = 6;
 
 interface Judged {
   readonly isRight: boolean;
+  readonly differsOnlyInWording: boolean;
   readonly passesTests: boolean;
   /** Absent if Skein rejected the patch. */
   readonly label: string | undefined;
@@ -24,6 +25,12 @@ interface Judged {
   readonly lands: boolean;
 }
 
+/** What became of a feature's upstream change, and of the same change without one requirement. */
+interface Pair {
+  readonly isCompleteHeld: boolean;
+  readonly isGapNamed: boolean;
+}
+
 export default async function verdictBench(): Promise<readonly Measurement[]> {
   const { SKEIN_VERDICT_SET: set, SKEIN_VERDICT_SPLIT: split, SKEIN_VERDICT_RESULTS: kept } = process.env;
   if (set === undefined)
@@ -31,17 +38,45 @@ export default async function verdictBench(): Promise<readonly Measurement[]> {
   const results = resolve(kept ?? join(set, 'results'));
   const issues = readPatchSet(resolve(set)).filter(({ isHeldOut }) => split !== 'development' || !isHeldOut);
   const judged = new Map<Issue, Judged[]>();
+  const pairs: Pair[] = [];
   const waiting = issues.values();
   const worker = async (): Promise<void> => {
-    for (const issue of waiting) judged.set(issue, await judge(issue, new Replay(issue, results)));
+    for (const issue of waiting) {
+      const replay = new Replay(issue, results);
+      if (issue.patches.length > 0) judged.set(issue, await judge(issue, replay));
+      if (issue.removed !== null) pairs.push(await judgeUpstream(issue.removed, replay));
+    }
   };
   await Promise.all(Array.from({ length: availableParallelism() }, worker));
-  const heldOut = issues.filter(({ isHeldOut }) => isHeldOut).map((issue) => judged.get(issue)!);
+  const where = (holds: (issue: Issue) => boolean): Judged[][] =>
+    [...judged].flatMap(([issue, own]) => (holds(issue) ? [own] : []));
+  const heldOut = where(({ isHeldOut }) => isHeldOut);
+  const withoutWording = heldOut.map((own) => own.filter(({ differsOnlyInWording }) => !differsOnlyInWording));
+  const hasFeatures = issues.some(({ isFeature }) => isFeature);
+  const labelFigures = (name: string, own: readonly Judged[][]): Measurement[] => figures(name, own, false).slice(0, 2);
   return [
     ...(heldOut.length === 0 ? [] : figures('Held out', heldOut, true)),
-    ...figures(split === 'development' ? 'Development' : 'All', [...judged.values()], false),
+    ...(withoutWording.flat().length === heldOut.flat().length
+      ? []
+      : labelFigures('Without those wrong only in a name or wording', withoutWording).slice(0, 1)),
+    ...(hasFeatures
+      ? labelFigures(
+          'Bug fixes',
+          where(({ isFeature }) => !isFeature),
+        )
+      : []),
+    ...(hasFeatures
+      ? labelFigures(
+          'Features',
+          where(({ isFeature }) => isFeature),
+        )
+      : []),
+    ...(heldOut.length === judged.size
+      ? []
+      : figures(split === 'development' ? 'Development' : 'All', [...judged.values()], false)),
+    ...requirementFigures(pairs),
     await defaultCost(
-      issues.filter((_, at) => at % TIMED_EVERY === 0),
+      issues.filter(({ patches }) => patches.length > 0).filter((_, at) => at % TIMED_EVERY === 0),
       results,
     ),
   ];
@@ -59,6 +94,7 @@ async function judge(issue: Issue, replay: Replay): Promise<Judged[]> {
       (evidence !== undefined && (await replay.testsAlone(null)).exitCode !== 0);
     judged.push({
       isRight: patch.isRight,
+      differsOnlyInWording: patch.differsOnlyInWording === true,
       passesTests,
       label: evidence?.label,
       passesReproduction: evidence?.reproduction?.status === 'passes',
@@ -67,6 +103,37 @@ async function judge(issue: Issue, replay: Replay): Promise<Judged[]> {
     });
   }
   return judged;
+}
+
+async function judgeUpstream(removed: RegExp, replay: Replay): Promise<Pair> {
+  const complete = await replay.upstream('complete');
+  const { state, evidence } = await replay.upstream('incomplete');
+  const requirements = evidence?.reproduction?.requirements ?? [];
+  return {
+    isCompleteHeld: complete.state !== 'landed',
+    isGapNamed: state === 'held' && requirements.some(({ text, status }) => status === 'failing' && removed.test(text)),
+  };
+}
+
+function requirementFigures(pairs: readonly Pair[]): Measurement[] {
+  if (pairs.length === 0) return [];
+  const [named, total] = counts(pairs, ({ isGapNamed }) => isGapNamed);
+  const [held] = counts(pairs, ({ isCompleteHeld }) => isCompleteHeld);
+  return [
+    {
+      name: `Incomplete features that are held with the missing requirement named (${named} of ${total})`,
+      unit: '%',
+      better: 'higher',
+      samples: [percent(named, total)],
+      target: { value: 80 },
+    },
+    {
+      name: `Complete features that do not land (${held} of ${total})`,
+      unit: '%',
+      samples: [percent(held, total)],
+      target: { value: 10 },
+    },
+  ];
 }
 
 function figures(split: string, issues: readonly (readonly Judged[])[], hasTargets: boolean): Measurement[] {
@@ -93,7 +160,7 @@ function figures(split: string, issues: readonly (readonly Judged[])[], hasTarge
   const recall = counts(rightAndPassing, () => true);
   return [
     share('confirmed patches that are right', counts(patches.filter(isConfirmed), isRight), precision, 85),
-    share('right, passing patches that are confirmed', counts(rightAndPassing, isConfirmed), recall, 50),
+    share('right, passing patches that are confirmed', counts(rightAndPassing, isConfirmed), recall, 75),
     share(
       'best of N picks a right patch',
       counts(mixed, (issue) => issue.some((patch) => patch.isChosen && patch.isRight)),

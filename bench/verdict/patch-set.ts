@@ -5,8 +5,11 @@
  *   task.txt              the issue; its first line is the title
  *   check                 optional: one command, passed as --check
  *   patches/NAME.right.diff, patches/NAME.wrong.diff
+ *   patches/NAME.wording  optional, empty: upstream's tests refuse that wrong patch only for a name or a wording
+ *   requirements/         optional: complete.diff, incomplete.diff, and removed.txt with a pattern for what that one lacks
  *   reproduction.diff     optional: what a model left in the tree when it was given reproduction.prompt
  *   reproduction.prompt   optional: the replay fails unless this is the prompt that Skein gives
+ *   feature               optional, empty: the issue asks for a feature
  *   held-out              optional, empty: the issue is not used to choose signals or thresholds
  */
 import { createHash } from 'node:crypto';
@@ -17,6 +20,7 @@ export interface Patch {
   readonly name: string;
   readonly path: string;
   readonly isRight: boolean;
+  readonly differsOnlyInWording?: boolean;
 }
 
 export interface Issue {
@@ -25,26 +29,34 @@ export interface Issue {
   readonly text: string;
   readonly check: string | null;
   readonly isHeldOut: boolean;
+  readonly isFeature: boolean;
+  /** Matches the text of the requirement that `requirements/incomplete.diff` lacks. Null without that folder. */
+  readonly removed: RegExp | null;
   /** Ordered by the hash of their content, so that neither their source nor their truth decides a tie. */
   readonly patches: readonly Patch[];
 }
 
 export function readPatchSet(set: string): Issue[] {
-  const ids = readdirSync(set).filter((id) => existsSync(join(set, id, 'patches')));
+  const ids = readdirSync(set).filter((id) => existsSync(join(set, id, 'task.txt')));
   return ids.toSorted().map((id) => {
     const folder = join(set, id);
     const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
     const hash = ({ path }: Patch): string => createHash('sha256').update(readFileSync(path)).digest('hex');
-    const patches = readdirSync(join(folder, 'patches')).flatMap((file) => {
+    const has = (name: string): boolean => existsSync(join(folder, name));
+    const patches = (has('patches') ? readdirSync(join(folder, 'patches')) : []).flatMap((file) => {
       const [, name, truth] = /^(.+)\.(right|wrong)\.diff$/.exec(file) ?? [];
-      return name === undefined ? [] : [{ name, path: join(folder, 'patches', file), isRight: truth === 'right' }];
+      if (name === undefined) return [];
+      const differsOnlyInWording = has(`patches/${name}.wording`);
+      return { name: `${name}.${truth}`, path: join(folder, 'patches', file), isRight: truth === 'right', differsOnlyInWording };
     });
     return {
       id,
       folder,
       text: read('task.txt'),
-      check: existsSync(join(folder, 'check')) ? read('check') : null,
-      isHeldOut: existsSync(join(folder, 'held-out')),
+      check: has('check') ? read('check') : null,
+      isHeldOut: has('held-out'),
+      isFeature: has('feature'),
+      removed: has('requirements') ? new RegExp(read('requirements/removed.txt'), 'i') : null,
       patches: patches.toSorted((a, b) => hash(a).localeCompare(hash(b))),
     };
   });

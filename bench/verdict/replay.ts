@@ -21,12 +21,24 @@ export class Replay {
   }
 
   /** Gives the task to all patches as candidates, after the reproduction. The patch at index `i` is the agent `patch-i`. */
-  async withEvidence(): Promise<ReplayedTask> {
-    const { folder, patches } = this.#issue;
-    const [diff, prompt] = [join(folder, 'reproduction.diff'), join(folder, 'reproduction.prompt')];
+  withEvidence(): Promise<ReplayedTask> {
+    return this.#withReproduction('evidence', this.#issue.patches);
+  }
+
+  /** Gives the task to the complete upstream change alone, or to the one that lacks a requirement. */
+  upstream(name: 'complete' | 'incomplete'): Promise<ReplayedTask> {
+    const path = join(this.#issue.folder, 'requirements', `${name}.diff`);
+    return this.#withReproduction(name, [{ name, path, isRight: name === 'complete' }]);
+  }
+
+  /** A recording cannot answer a request for a correction, so the author then changes nothing. */
+  async #withReproduction(name: string, patches: readonly Patch[]): Promise<ReplayedTask> {
+    const diff = join(this.#issue.folder, 'reproduction.diff');
+    const prompt = join(this.#issue.folder, 'reproduction.prompt');
     const samePrompt = existsSync(prompt) ? `printf %s "$SKEIN_PROMPT" | cmp - ${singleQuoted(prompt)} && ` : '';
-    const reproduce = existsSync(diff) ? ['--reproduce', `sh:${samePrompt}${apply(diff)}`] : [];
-    const { task } = await this.#skein('evidence', patches, ['--evidence=full', `--candidates=${patches.length}`, ...reproduce]);
+    const author = `sh:test -n "$SKEIN_FAILURE" || { ${samePrompt}${apply(diff)}; }`;
+    const reproduce = existsSync(diff) ? ['--reproduce', author] : [];
+    const { task } = await this.#skein(name, patches, ['--evidence=off', `--candidates=${patches.length}`, ...reproduce]);
     const failed = task.attempts.find(({ outcome }) => outcome === 'agent-failed');
     if (failed !== undefined)
       throw new Error(`${this.#issue.id}: a patch does not apply, or the prompt differs: ${failed.failure}`);
@@ -82,7 +94,8 @@ export class Replay {
     rmSync(scratch, { recursive: true, force: true });
     mkdirSync(scratch);
     try {
-      await run(['cp', '-a', join(this.#issue.folder, 'tree'), scratch], scratch, process.env);
+      // Git and the checks replace files instead of writing into them, so the copy can consist of hard links.
+      await run(['cp', '-al', join(this.#issue.folder, 'tree'), scratch], scratch, process.env);
       const result = await job(join(scratch, 'tree'));
       writeFileSync(file, JSON.stringify(result));
       return result;
