@@ -2,7 +2,7 @@
  * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
  * handshakes, halt orders, and ledger entries.
  */
-export { completionLabel, completionText, labelText } from './completion.ts';
+export { completionLabel, completionText, labelText, requirementsLeftText } from './completion.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './evidence-options.ts';
 export { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
 export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.ts';

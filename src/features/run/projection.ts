@@ -8,7 +8,7 @@ import * as work from '../../core/contracts/work.ts';
 import { withRunningLanes } from './core/lanes.ts';
 import type { RunCost, RunView } from './types.ts';
 
-export { attemptsInOrder, progressOf, runningLanes, withRunningLanes } from './core/lanes.ts';
+export { attemptsInOrder, progressOf, withRunningLanes } from './core/lanes.ts';
 
 export class RunProjection {
   #run: work.RunRecord | null = null;

@@ -7,3 +7,5 @@ export type { Overrides } from './overrides.ts';
 export { parseSkeinText, skeinFile } from './read.ts';
 export { definedAgents, parseReadingOptions, buildRunRequest, type Settings, resolveSettings } from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';
+export { isSwitchedOff } from './evidence.ts';
+export { readReproduceAnswer, saveReproduceAnswer } from './reproduce-answer.ts';

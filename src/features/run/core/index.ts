@@ -97,7 +97,7 @@ export { readPatch } from '../verdict/core/screening/patch.ts';
 export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, testTitle } from '../verdict/core/test-names.ts';
-export { completionEvidence, ONLY_COMMENTS, missingReproduction } from '../verdict/core/completion.ts';
+export { assessedEvidence, completionEvidence, ONLY_COMMENTS, missingReproduction } from '../verdict/core/completion.ts';
 export {
   differenceLines,
   type EvidenceDetail,
@@ -111,7 +111,12 @@ export { hasMerge } from '../delivery/core/merges.ts';
 export { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';
 export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';
-export { failuresWithoutChange, remainingFailures, type ReproductionRun } from '../verdict/core/reproduction-rules.ts';
+export {
+  type Failure,
+  failuresWithoutChange,
+  remainingFailures,
+  type ReproductionRun,
+} from '../verdict/core/reproduction-rules.ts';
 export { attemptCounts } from '../plan/core/attempt-counts.ts';
 export {
   type ChangedSource,
@@ -135,3 +140,9 @@ export {
 } from '../verdict/core/strength/strength-summary.ts';
 export { type TrialResult, trialResult, canNotice } from '../verdict/core/strength/trial-outcome.ts';
 export { applyMutant, chooseMutants, MUTANTS_MAX, hasMutationOperators, type Mutant } from '../verdict/core/strength/mutants.ts';
+export { attemptsInOrder, progressOf, withRunningLanes } from './lanes.ts';
+export { usableReproduction } from '../agents/core/turns.ts';
+export { RECHECKED_TRAILER } from '../delivery/core/commit-message.ts';
+export { correctionConcerns, type TestFile } from '../verdict/core/corrections.ts';
+export { namesOfTest, requirementResults, type TestOutcomes } from '../verdict/core/requirements.ts';
+export { allowedKinds } from '../verdict/core/review.ts';

@@ -2,17 +2,12 @@
  * Asks a person once whether runs should write a reproduction, and remembers the answer in the state directory. It applies only at
  * a terminal and outside CI, so that no script begins to spend more.
  */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readReproduceAnswer, saveReproduceAnswer } from '../../../features/run/config/reproduce-answer.ts';
 import type { Prepared, RunRequest } from '../../../features/run/index.ts';
 import { failure } from '../../../platform/problem.ts';
-import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
-import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { money } from '../../shared/terminal.ts';
 
-const ANSWER_FILE = 'reproduce';
 const MODEL_BACKED: ReadonlySet<string> = new Set(['preset', 'model', 'acp']);
 const CLOSED = '\u0004';
 
@@ -29,24 +24,13 @@ export async function wantsReproduction(
   if (!isAttended || !isOpen || !spec.tasks.some(({ given }) => given)) return false;
   if (agents.length === 0 || !agents.every(({ kind }) => MODEL_BACKED.has(kind))) return false;
 
-  const { home } = repositoryPlaces(spec.repository);
-  const stored = readAnswer(join(home, ANSWER_FILE));
+  const stored = readReproduceAnswer(spec.repository);
   if (stored !== null || !mayAsk) return stored === true;
   const prices = agents.map(({ attemptPrice }) => attemptPrice);
   const answer = await ask(surface, prices.includes(null) ? null : Math.max(...(prices as number[])));
   if (answer === null) return false;
-  createStateDirectory(home);
-  writeAtomicSync(join(home, ANSWER_FILE), answer ? 'yes\n' : 'no\n');
+  saveReproduceAnswer(spec.repository, answer);
   return answer;
-}
-
-function readAnswer(path: string): boolean | null {
-  try {
-    const text = readFileSync(path, 'utf8').trim();
-    return text === 'yes' || (text === 'no' ? false : null);
-  } catch {
-    return null;
-  }
 }
 
 /** Returns null if there is no terminal to read from. `price` is that of one attempt in millionths of a USD, if it is declared. */
