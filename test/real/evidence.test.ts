@@ -187,10 +187,7 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
           expect(tokens).toEqual([byClaude, 3 * byClaude, 3 * ANSWER_TOKENS]);
         }, WAIT);
       };
-      writeFileSync(
-        join(machine.repository, 'skein.yaml'),
-        'agents: { codex: { preset: codex, price: { input: 1, output: 10 } } }\n',
-      );
+      writeFileSync(join(machine.repository, 'skein.yaml'), 'agents: { codex: { preset: codex, price: 0.25 } }\n');
       const flags = ['--agent', 'claude', '--agent', 'codex', '--reproduce', '--candidates', '2', '--evidence=quick'];
       await killAt(machine, ['run', 'tasks.md', ...flags, '--max-agents=3', '--max-cost=3'], allHang);
       const { code, summary, output } = await json(machine, 'resume', '1');
