@@ -5,9 +5,12 @@ import ts from 'typescript-classic';
 const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind.LineFeed });
 
 /** Tokens that need no space on either side, because none of them can join a neighbour to form another token. */
-const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?', '{', '}']);
+const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?', '{', '}', '(', ')', ';', '[', ']']);
 
-/** Removes comments and the spaces around punctuation, and indents with tabs. Lines and names stay, for stack traces. */
+/**
+ * Removes comments, the spaces around punctuation and a block's last semicolon, and indents with tabs. Lines and names stay, for stack
+ * traces.
+ */
 export function compactJavaScript(code: string): string {
   return withoutSpaces(indentWithTabs(printer.printFile(parse(code))));
 }
@@ -16,6 +19,7 @@ function withoutSpaces(code: string): string {
   const file = parse(code);
   const parts: string[] = [];
   let previous = '';
+  let isAfterTerminator = false;
   const visit = (node: ts.Node): void => {
     if (!ts.isToken(node)) {
       for (const child of node.getChildren(file)) visit(child);
@@ -24,8 +28,9 @@ function withoutSpaces(code: string): string {
     const start = node.getStart(file);
     const [gap, token] = [code.slice(node.pos, start), code.slice(start, node.end)];
     const isTight = TIGHT.has(previous) || TIGHT.has(token);
-    const isBracket = token === '(' && (previous === 'if' || previous === 'for');
-    parts.push(gap === ' ' && (isTight || isBracket) ? '' : gap, token);
+    if (token === '}' && isAfterTerminator) parts.pop();
+    isAfterTerminator = token === ';' && !ts.isEmptyStatement(node.parent);
+    parts.push(gap === ' ' && isTight ? '' : gap, token);
     previous = token;
   };
   visit(file);
