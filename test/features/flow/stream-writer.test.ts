@@ -31,7 +31,8 @@ it('commits the waiting chunks of a step together with its result', async () => 
     for (let n = 0; n < 10; n++)
       await ctx.step('write', async () => {
         void ctx.write('first');
-        await nextTurn(); // the next chunk waits behind the first
+        // The next chunk waits behind the first, which is sent within a few microtasks and cannot be committed in this turn.
+        for (let ticks = 0; ticks < 10; ticks++) await Promise.resolve();
         void ctx.write(`chunk ${n}`);
         return `result ${n}`;
       });
