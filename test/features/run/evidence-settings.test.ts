@@ -189,7 +189,7 @@ describe('the plan', () => {
     const text = planText(prepared, settings, STYLE).join('\n');
     expect(text).toContain('reproduction by sh-2\n  3 candidates per task\n  8 to 16 attempts in all');
     expect(text).toContain('sh-2: sh reproduce.sh  --reproduce');
-    expect(preamble(prepared, STYLE).join(' ')).toMatch(/\(sh\) .* at most 7 attempts per task \(14 in all\)/);
+    expect(preamble(prepared, STYLE).join(' ')).toMatch(/\(sh\) .* at most 8 attempts per task \(16 in all\)/);
     expect(planDocument(prepared, '', {}).evidence).toEqual({ depth: 'full', reproduce: 'sh-2', candidates: 3, require: 'none' });
   });
 

@@ -22,10 +22,10 @@ async function skein(cwd: string, ...args: string[]): Promise<{ code: number; ou
   return { code, out, document: (out.startsWith('{') ? JSON.parse(out) : {}) as Record<string, unknown> };
 }
 
-test('writes what was found, changes nothing that a run does, never overwrites and says what would change', async () => {
+test('writes what was found, changes nothing in a run but the reproduction, never overwrites and says what would change', async () => {
   const top = repository('init', CALCULATOR);
   const path = join(top, 'skein.yaml');
-  const before = (await skein(top, 'plan')).document;
+  const before = (await skein(top, 'plan', '--reproduce')).document;
 
   const printed = await skein(top, 'init', '--print');
   expect([printed.code, existsSync(path)]).toEqual([0, false]);

@@ -55,7 +55,8 @@ async function whole(
 }
 
 const REWRITE = new RegExp(String.raw`\r\u001b\[\d+A\u001b\[0J`, 'g');
-const RUN = ['run', 'tasks.md', '--agent', 'claude'];
+const HINT = expect.stringMatching(/^--reproduce would test each requirement/);
+const RUN = ['run', 'tasks.md', '--agent', 'claude', '--no-reproduce'];
 const lines = (text: string): string[] => text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
 describe('skein run on a terminal', () => {
@@ -93,8 +94,8 @@ describe('skein run on a terminal', () => {
   });
 
   test.each([
-    [0, [expect.stringContaining('largely unchecked')]],
-    [3, []],
+    [0, [expect.stringContaining('largely unchecked'), HINT]],
+    [3, [HINT]],
   ])('warns of unchecked changes only if no test passed at the start (%i passed)', async (passed, notes) => {
     const baseline = { ...view([]).run.baseline!, verdicts: [verdict({ status: 'red', passed, failed: 1 })] };
     const { out } = await whole(RUN, { tty: 'none', last: view([task('parse', 'fix the parser')], { baseline }) });
@@ -131,11 +132,11 @@ describe('skein run on a terminal', () => {
   test('a report that cannot be written or made is a note and fails nothing', async () => {
     const full = { kind: 'missing', what: 'the disk is full', details: [], next: '' } as const;
     const unwritten = await whole(RUN, { tty: 'none', fleet: { keepReport: async () => ({ ok: false, problem: full }) } });
-    expect(JSON.parse(unwritten.out)).toMatchObject({ report: null, notes: ['the disk is full'], exit: { code: 1 } });
+    expect(JSON.parse(unwritten.out)).toMatchObject({ report: null, notes: [HINT, 'the disk is full'], exit: { code: 1 } });
     const unmade = await whole(RUN, { tty: 'none', fleet: { evidence: () => Promise.reject(new Error('no such thing')) } });
     expect(JSON.parse(unmade.out)).toMatchObject({
       report: null,
-      notes: ['cannot write the report of run 12: no such thing'],
+      notes: [HINT, 'cannot write the report of run 12: no such thing'],
     });
   });
 
