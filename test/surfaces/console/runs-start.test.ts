@@ -77,6 +77,9 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     await ui.goto('/runs/new');
     await ui.press('Pick a task file');
     await ui.page.getByRole('combobox', { name: 'Task file' }).fill('tasks.md');
+    const reproduce = ui.page.getByLabel('Write a reproduction');
+    expect(await reproduce.isChecked()).toBe(true);
+    await reproduce.uncheck();
     await agent('absent').check();
     await ui.press('Show plan');
     await ui.see(/no-such-program is not on PATH\s+install it/, '.failure');
