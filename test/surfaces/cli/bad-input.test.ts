@@ -135,13 +135,14 @@ describe('what is missing', () => {
 
   it('the package manager that the repository asks for: the line that installs it', async () => {
     const top = repository('pnpm', {
-      'package.json': JSON.stringify({ packageManager: 'pnpm@10.2.0', scripts: { test: 'true' } }),
+      'package.json': JSON.stringify({ packageManager: 'pnpm@10.2.0', scripts: { test: 'node --test' } }),
     });
     const bin = temporary('bin');
     const programs = { git: tool('git')!, sh: '/bin/sh', node: process.execPath };
     for (const [name, path] of Object.entries(programs)) symlinkSync(path, join(bin, name));
     vi.stubEnv('PATH', bin);
-    const answer = await typed(top, ['run']);
+    expect((await typed(top, ['run'])).code).toBe(0); // the script does not need it
+    const answer = await typed(top, ['run', '--check', 'pnpm test']);
     expect([answer.code, answer.document.next]).toEqual([4, 'npm install --global pnpm@10.2.0']);
   });
 
