@@ -78,13 +78,20 @@ export { readEvidence } from './history/evidence.ts';
 export { type LiveOptions, openLiveRun, RunIsLive } from './live-run.ts';
 export { Machines } from './agents/remote/remote-workers.ts';
 export type { keepSpending, noteFork, readRunSpending } from './history/spending.ts';
-export { attemptsInOrder, configuredModel, progressOf, runCost, runningUsage, withRunningLanes } from './projection.ts';
+export {
+  attemptsInOrder,
+  configuredModel,
+  progressOf,
+  runCost,
+  runGauges,
+  runningUsage,
+  withRunningLanes,
+} from './projection.ts';
 export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './plan/daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
 export { requestLiveDiff } from './workspace/live-diff.ts';
 export { planId } from './plan/plan-id.ts';
 export { listTaskFiles } from './tasks/task-file-candidates.ts';
-export { runGauges } from './gauges.ts';
 export { workFor } from './agents/remote/worker.ts';
 export { estimateParallelism } from './plan/swarm.ts';
 export { rehearse, type Rehearsal } from './plan/rehearse.ts';

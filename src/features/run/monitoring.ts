@@ -1,6 +1,6 @@
 /** The metrics and readiness that a live run serves. */
 import { formatPrometheus, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
-import { runGauges } from './gauges.ts';
+import { runGauges } from './projection.ts';
 import type { RunView } from './types.ts';
 
 export interface MonitoringSource {

@@ -18,12 +18,11 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
-import { runCost, viewFromRecords } from '../../features/run/projection.ts';
+import { runCost, runGauges, viewFromRecords } from '../../features/run/projection.ts';
 import { directorySize } from '../../features/run/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
-import { runGauges } from '../../features/run/gauges.ts';
 
 /** The repository that the run operations work on, with its paths (`places`) and its halts. */
 export interface Site {
