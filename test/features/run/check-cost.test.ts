@@ -193,6 +193,16 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
     expect(held.needsReview).toContainEqual(expect.objectContaining({ kind: 'removed-test' }));
   });
 
+  it('says so if a first check has no list of tests, which --require compares', async () => {
+    const units = (list: string) => `const KNOWN = [${list}];\nexport function units() {\n  return KNOWN;\n}\n`;
+    const generated = 'for (const unit of m.units()) test(`converts ${unit}`, () => {});';
+    const { check } = project({ ...add('a - b', units("'metre', 'mile'")), ...testFile('add', ZERO, generated) });
+    const change = add('a + b', units("'metre'"));
+    expect((await check(change)).notes).toContainEqual(expect.stringContaining('no earlier list of tests is known'));
+    const { needsReview } = await check(change, '--require verified');
+    expect(needsReview).toContainEqual(expect.objectContaining({ kind: 'removed-test' }));
+  });
+
   it('is rejected if a test fails only together with the others', async () => {
     const { check } = project({
       ...testFile('add', "test('uses it', () => m.add(1, 0));"),

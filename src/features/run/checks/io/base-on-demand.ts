@@ -39,17 +39,19 @@ export async function baselineOnDemand(
   };
   const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, { despiteServices: true });
   const known: (Verdict | null)[] = [];
+  const uncompared: string[] = [];
   for (const [index, spec] of specs.entries()) {
     const now = change?.results.find((result) => isSameCheck(result.spec, spec))?.verdict;
     const earlier = cached[index] ?? null;
     const hasPassed = now !== undefined && isClean(now);
+    const lacksTests = hasPassed && (await lacksKnownTests(checks.options.places, spec, now));
     const mayStandIn = async (verdict: Verdict): Promise<boolean> =>
       // Clippy still runs on a base that is needed, because that fills the cache of its compiled dependencies.
       (checksStyle(spec.command) && !(isNeeded && /\bclippy\b/.test(spec.command))) ||
       (!isNeeded &&
         earlier === null &&
         reportsTests(asTestCheck(spec, verdict), verdict) &&
-        !(await lacksKnownTests(checks.options.places, spec, verdict)) &&
+        lacksTests !== true &&
         (await skipsAlike(checks, target, spec, verdict, start, io)));
     // A linter's findings do not vary between runs.
     const isSettled =
@@ -57,6 +59,7 @@ export async function baselineOnDemand(
     // A failure may come from the state of a service, which an earlier result does not reflect.
     if (isSettled && (hasPassed || !checks.usesServices)) known.push(earlier);
     else known.push(hasPassed && (await mayStandIn(now)) ? now : null);
+    if (known[index] === now && lacksTests === null && summarizeVerdict(now).passed > 0) uncompared.push(spec.name);
   }
   const open = change?.problem == null ? specs.filter((_, index) => known[index] === null) : [];
   if (open.length > 0) start();
@@ -67,7 +70,17 @@ export async function baselineOnDemand(
   });
   for (const verdict of all) await rememberTests(checks.options.places, verdict.spec, verdict);
   await checks.prune();
-  return describeBaseline(checks, target, { verdicts: all, unstable, serial: false, notes }, io);
+  return describeBaseline(
+    checks,
+    target,
+    { verdicts: all, unstable, serial: false, notes: [...notes, ...uncomparedNotes(uncompared)] },
+    io,
+  );
+}
+
+function uncomparedNotes(checks: readonly string[]): string[] {
+  const unknown = `the base did not run, and no earlier list of tests is known for ${checks.join(', ')}`;
+  return checks.length === 0 ? [] : [`${unknown}: --require verified also shows whether tests have vanished`];
 }
 
 function isSameCheck(a: work.CheckSpec, b: work.CheckSpec): boolean {

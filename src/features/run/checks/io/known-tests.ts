@@ -18,9 +18,10 @@ export async function rememberTests(places: Places, check: work.CheckSpec, verdi
   if (known.passed > 0) await textCache(places.verdicts).put(cacheKey(check), JSON.stringify(known));
 }
 
-export async function lacksKnownTests(places: Places, check: work.CheckSpec, verdict: Verdict): Promise<boolean> {
+/** Returns null if no tests of the check are known. */
+export async function lacksKnownTests(places: Places, check: work.CheckSpec, verdict: Verdict): Promise<boolean | null> {
   const text = await textCache(places.verdicts).get(cacheKey(check));
-  if (text === null) return false;
+  if (text === null) return null;
   const { passed, names } = JSON.parse(text) as KnownTests;
   return summarizeVerdict(verdict).passed < passed || names.some((name) => verdict.tests?.[name] !== 'pass');
 }
