@@ -35,6 +35,7 @@ import { regenerating } from './delivery/regenerated-compose.ts';
 import { runChecks } from './checks/run-checks.ts';
 import { assessActivity } from './verdict/assess-change.ts';
 import { findingOmittedTests, withReproduction } from './verdict/reproduction/land-reproduction.ts';
+import { hidingGitObjects } from './verdict/reproduction/hide-changes.ts';
 import { vetReproduction, withDraft } from './verdict/reproduction/take-reproduction.ts';
 import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
@@ -128,8 +129,9 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         scoped,
         payload.agent.only === null ? [] : payload.agent.argv,
       );
+      const limited = payload.isCorrection ? hidingGitObjects(payload.repository, confined) : confined;
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
-      return usingCheckout(payload.workspace, async () => agent(await withRevertsMarked(payload, io.signal), confined));
+      return usingCheckout(payload.workspace, async () => agent(await withRevertsMarked(payload, io.signal), limited));
     },
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),

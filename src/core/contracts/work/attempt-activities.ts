@@ -44,6 +44,8 @@ export interface WorkspacePayload {
   readonly from: string | null;
   /** An earlier attempt's reproduction, whose files the workspace starts with. */
   readonly draft?: Reproduction;
+  /** True if the attempt corrects a reproduction, and so must not reach the git objects of a change. */
+  readonly isCorrection?: true;
   readonly setup: string | null;
   readonly sandbox?: RunSpec['sandbox'];
   /** True when installing changed dependencies may use the network. */

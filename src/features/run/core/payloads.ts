@@ -57,6 +57,7 @@ export function workspacePayload(
     base,
     from,
     ...(draft === undefined ? {} : { draft }),
+    ...(isCorrection ? { isCorrection } : {}),
     setup,
     sandbox,
     installOnline,

@@ -2,10 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
 import { runCli } from '../../fleet/places.ts';
 import { skein } from '../process.ts';
 import { git } from '../repositories.ts';
-import { FIX, INCOMPLETE_FIX, manifest, OWN_TEST, project, REPRODUCTION, run, scripted, testOf, write } from './project.ts';
+import { FIX, INCOMPLETE_FIX, manifest, OWN_TEST, project, REPRODUCTION, run, scripted, TASK, testOf, write } from './project.ts';
 
 const LIST = manifest({
   command: 'node --test blank.test.js',
@@ -72,6 +73,19 @@ describe('a mistaken reproduction', () => {
     });
     expect(git(top, 'show', 'skein/1:blank.test.js')).not.toContain('equals');
     expect((await skein(top, ['verify']).ended).code).toBe(0);
+  });
+
+  it.for(['with', 'without'])('keeps the git objects of the change from its author, %s a sandbox', async (mode, { skip }) => {
+    const top = project();
+    const others = mode === 'with' ? [`git -C ${top}`] : [];
+    const search = ['git', ...others].map((command) => `${command} cat-file --batch-all-objects --batch | grep -aq 'trim()'`);
+    const correction = `{ ${search.join(' || ')}; } && exit 9\ngit diff --exit-code HEAD -- parse.js && ${edit('s/equals/equal/')}`;
+    const author = `sh:if test -f blank.test.js; then\n${correction}\nelse\n${misspelt}fi`;
+    const sandbox = mode === 'with' ? [] : ['--no-sandbox'];
+    const args = ['run', '-m', TASK, '--agent', `sh:${FIX}`, '--reproduce', author, '--max-attempts=1', ...sandbox];
+    if (mode === 'with' && (await detectSandbox()).mode !== 'full') skip('the full sandbox is not available');
+    const { document } = await skein(top, args).ended;
+    expect(document.tasks[0].completion).toBe('confirmed');
   });
 
   it.each([

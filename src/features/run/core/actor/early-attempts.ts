@@ -3,7 +3,7 @@
  * see each other, so an agent can start early, beside the attempt that the task is following.
  *
  * Only the workspace and the agent run early. When the attempt's turn comes, the task takes it over in whatever state it is, and
- * it goes on like any other. Until then its edits are not in git, where the reproduction's author could read them.
+ * it continues like any other. Until then its edits are not in git, where the reproduction's author could read them.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';

@@ -1,9 +1,9 @@
 /**
  * The part of the run's actor that finishes a reproduction attempt. Such an attempt runs like any other until its agent ends. Its
  * tests are then collected and tried on the base commit. If they are not usable, the agent gets a second try. After that the task
- * goes on without a reproduction, and its change cannot be confirmed.
+ * continues without a reproduction, and its change cannot be confirmed.
  *
- * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then goes on.
+ * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then continues.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { mayRetryReproduction, usableReproduction } from '../../agents/core/turns.ts';

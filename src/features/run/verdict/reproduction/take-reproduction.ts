@@ -17,6 +17,7 @@ import { changedFolders, collectTree, diffTrees } from '../../workspace/io/repos
 import { readAttemptFence } from '../../workspace/io/repository/workspace.ts';
 import { isTestFile } from '../core/screening/file-roles.ts';
 import { describeCorrection } from './describe-correction.ts';
+import { detachWorkspace } from './hide-changes.ts';
 import { NO_MANIFEST, parseManifest } from './manifest.ts';
 import {
   readReproductionFiles,
@@ -91,6 +92,7 @@ export function withDraft(
 ): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return async (payload, io) => {
     const workspace = await prepare(payload, io);
+    if (payload.isCorrection) await detachWorkspace(io, workspace.path, payload.base);
     if (payload.draft === undefined) return workspace;
     await writeReproductionFiles(workspace.path, await readReproductionFiles(io.blobs, payload.draft));
     const { command, expect, requirements } = payload.draft;
