@@ -24,7 +24,7 @@ import type { Commands } from './command.ts';
 import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
-const NEWEST_WITH_TASK = 'The default is the newest run that has the task.';
+const NEWEST_WITH_TASK = "A task's id is enough. If it fits several tasks, Skein asks which one you mean.";
 
 /** The type of `--keep` and `--days` in `skein runs prune`. */
 const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
@@ -36,9 +36,9 @@ export const RUNNING: Commands = {
   run: {
     usage: '[tasks-file | -]',
     argumentsMax: 1,
-    summary: 'Run agents on tasks and land the changes that pass the checks',
+    summary: 'Run agents on tasks, and check their changes',
     description: [
-      "Gives each task to an agent in a private clone, runs the repository's checks on the result, and lands the changes that pass on the branch `skein/N`. Your files and the branch that you have checked out are not changed.",
+      "Gives each task to an agent in a private clone, runs the repository's checks on the result, and commits the changes that pass to the branch `skein/N`, where they are ready for `skein land`. Your files and the branch that you have checked out are not changed.",
       'Tasks come from a file or a Backlog.md folder, from standard input (`-`) or from `--message`. Without tasks, Skein runs the checks and looks for work, such as type errors and lint findings. A paid agent starts only when you name it with `--agent` or `SKEIN_AGENT`.',
       'An agent command may contain `{task}`, `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
       'Flags take precedence over `SKEIN_*` variables, which take precedence over `skein.yaml`.',
@@ -113,7 +113,7 @@ export const RUNNING: Commands = {
     argumentsMax: 1,
     summary: 'Show runs, fleets, shards and memories, and what needs attention',
     description: [
-      'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
+      'Without an argument, shows the tasks of all runs that need you, the newest run, and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
       'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
       'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh. If only a fleet is running, `mesh` lists its members.',
     ],
@@ -175,7 +175,7 @@ export const RUNNING: Commands = {
     argumentsMax: 2,
     summary: 'Show the verified results that dependent tasks receive',
     description: [
-      `Prints the result of each landed task: its commit, files, changed signatures, checks and its agent's decisions. With a task, prints the results that it receives, and its own. ${NEWEST}`,
+      `Prints the result of each finished task: its commit, files, changed signatures, checks and its agent's decisions. With a task, prints the results that it receives, and its own. ${NEWEST}`,
     ],
     flags: {
       prefix: { type: 'boolean', help: "Print the repository map and skills that the run's model agents share" },
@@ -189,22 +189,24 @@ export const RUNNING: Commands = {
     load: async () => (await import('../run/commands/context.ts')).contextCommand,
   },
   task: {
-    usage: '<add | cancel> [title | task]',
-    argumentsMax: 2,
-    summary: 'Add a task to a live run, or cancel one',
+    usage: '<add | cancel | dismiss> [title | task...]',
+    argumentsMax: 1000,
+    summary: 'Add a task to a live run, cancel one, or dismiss one',
     description: [
       "An added task uses the run's agents, checks and limits. Its title is plain text: parentheses name no attributes.",
       'A run holds at most 1,000 added tasks that have not ended. `--from` can be repeated after an interruption: it skips the tasks that the run already has.',
-      'Cancelling is final. The agent is stopped, its change does not land, and the tasks that need it are blocked.',
+      'Cancelling is final. The agent is stopped, its change is discarded, and the tasks that need it are blocked.',
+      'A dismissed task no longer waits for you: `skein land` leaves it out, and its list runs it again. A reply brings it back.',
     ],
     subcommands: [
       ['add <title>', 'Add a task'],
       ['cancel <task>', 'Cancel a task'],
+      ['dismiss <task...>', 'Set aside a task that is ready, held, failed or asks a question'],
     ],
     flags: {
-      run: { type: 'string', value: 'N', help: 'Run to change', default: 'the newest' },
+      run: { type: 'string', value: 'N', help: 'Run to change', default: 'the one with the task, or the newest' },
       text: { type: 'string', value: 'TEXT', help: 'add: further instructions' },
-      needs: { type: 'string', multiple: true, value: 'TASK', help: 'add: a task that must land first' },
+      needs: { type: 'string', multiple: true, value: 'TASK', help: 'add: a task that must be ready first' },
       files: { type: 'string', multiple: true, value: 'GLOB', help: 'add: paths that the task may change', default: 'any' },
       id: { type: 'string', value: 'ID', help: 'add: id of the task', default: 'derived from the title' },
       capability: { type: 'string', multiple: true, value: 'NAME', help: 'add: a capability that its agent must have' },
@@ -262,7 +264,7 @@ const DECISION: Flags = {
   ...HOME,
   ...ON_CLUSTER_FLEET,
 };
-const WHICH_TASKS = `${NEWEST} If several changes are held, name the tasks or add \`--all\`.`;
+const WHICH_TASKS = `${NEWEST_WITH_TASK} Without a task, it takes the newest run's held change, or all of them with \`--all\`.`;
 
 export const REVIEW: Commands = {
   check: {
@@ -311,15 +313,16 @@ export const REVIEW: Commands = {
   review: {
     usage: '[run] [task...] | [approval/ID...]',
     argumentsMax: 1000,
-    summary: 'List the changes and fleet messages that wait for approval',
+    summary: 'List the tasks and fleet messages that need you',
     description: [
+      'Lists the held changes, questions, failed tasks and ready changes of all runs. For a task that you name, it shows the change.',
       `A change is held for review when its checks pass but it also alters how it is judged, for example by editing a test. This command shows each held change with its reasons, and the diff if you name the task or only one change is held. ${NEWEST}`,
       `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
     ],
     flags: { ...HOME, ...ON_CLUSTER_FLEET },
     examples: [
-      ['skein review', 'List the held changes'],
-      ['skein review 12 parser', 'Show the diff of one task'],
+      ['skein review', 'List what needs you'],
+      ['skein review parser', 'Show the diff of one task'],
     ],
     guide: 'guides/review.md',
     load: async () => (await import('../run/commands/review.ts')).reviewCommand,
@@ -329,11 +332,11 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: 'Approve a held change or a waiting message',
     description: [
-      `Checks the change again on the run's branch and lands it there. Starts no agent, and exits with 1 if the change does not land. ${WHICH_TASKS}`,
+      `Checks the change again and commits it to the run's branch, where it is ready. Starts no agent, and exits with 1 if it does not get there. ${WHICH_TASKS}`,
     ],
     flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' }, ...DECISION },
     examples: [
-      ["skein approve 12 parser -m 'The old test was wrong'", 'Approve one change'],
+      ["skein approve parser -m 'The old test was wrong'", 'Approve one change'],
       ["skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'", 'Release a message that a policy holds'],
     ],
     guide: 'guides/review.md',
@@ -348,7 +351,7 @@ export const REVIEW: Commands = {
       message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
       ...DECISION,
     },
-    examples: [["skein reject 12 parser -m 'Fix the code, not the test'", 'Send a change back']],
+    examples: [["skein reject parser -m 'Fix the code, not the test'", 'Send a change back']],
     guide: 'guides/review.md',
     load: async () => (await import('../run/commands/reject.ts')).rejectCommand,
   },
@@ -357,17 +360,25 @@ export const REVIEW: Commands = {
     argumentsMax: 2,
     summary: "Answer a task's agent, or tell it what to change",
     description: [
-      `Continues the agent's session with your message, whatever state the task is in. A task that has landed continues as a follow-up task. Edits in the checkout of \`skein open\` are handed in too, and need no message. ${NEWEST_WITH_TASK}`,
+      `Continues the agent's session with your message, whatever state the task is in. A finished task continues as a follow-up task. Edits in the checkout of \`skein open\` are handed in too, and need no message. ${NEWEST_WITH_TASK}`,
       'If the run has ended, it continues in this process under its own limits, and ends like `skein resume`. Other tasks that are not done are not retried.',
     ],
     flags: {
       message: { type: 'string', short: 'm', value: 'TEXT', help: 'The message for the agent' },
+      attempt: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(1, 999_999),
+        excludes: { flags: ['message'], because: 'no agent is started' },
+        help: "Replace the task's change with that of this attempt, such as another candidate",
+      },
       'no-edits': { type: 'boolean', help: "Do not hand in the edits in the task's checkout" },
       id: { type: 'string', value: 'ID', help: 'Send the reply only once, however often the command is repeated' },
     },
     examples: [
       ["skein reply migration -m 'Use staging'", 'Answer a question'],
-      ['skein reply 12 parser', 'Hand in your edits'],
+      ['skein reply parser', 'Hand in your edits'],
+      ['skein reply parser --attempt 3', 'Pick another candidate'],
     ],
     guide: 'guides/review.md#answer-a-question',
     load: async () => (await import('../run/commands/reply.ts')).replyCommand,
@@ -380,16 +391,16 @@ export const REVIEW: Commands = {
       `Prints the path of a git worktree with the task's latest change. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
     ],
     flags: {},
-    examples: [['skein open 12 parser', 'Look at the work of one task']],
+    examples: [['skein open parser', 'Look at the work of one task']],
     guide: 'reference/conversations.md#edit-the-work-yourself',
     load: async () => (await import('../run/commands/open.ts')).openCommand,
   },
   land: {
     usage: '[run] [task...]',
     argumentsMax: 1000,
-    summary: "Bring a run's changes into your current branch",
+    summary: 'Bring ready changes into your current branch',
     description: [
-      `Checks the run's landed changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
+      `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
     ],
     flags: {
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
@@ -399,6 +410,7 @@ export const REVIEW: Commands = {
     },
     examples: [
       ['skein land', 'Land the newest run'],
+      ['skein land parser', 'Land one task, with its follow-ups and the tasks that it needs'],
       ['skein land 12 parser docs', 'Land two tasks of run 12'],
     ],
     guide: 'guides/git.md',
@@ -412,7 +424,7 @@ export const REVIEW: Commands = {
       `Pushes the run's branch, or a branch for each named task and those that it needs, and opens or updates the pull request. It uses the GitHub CLI, \`gh\`, or the \`forge\` in skein.yaml; without either, it prints the text and the commands to run. If a task conflicts with the base, its agent resolves that first, within the run's limits. ${NEWEST}`,
     ],
     flags: {
-      each: { type: 'boolean', help: 'One pull request for each landed task' },
+      each: { type: 'boolean', help: 'One pull request for each ready task' },
       print: { type: 'boolean', help: 'Print the title and body; do not push' },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
@@ -420,7 +432,7 @@ export const REVIEW: Commands = {
     },
     examples: [
       ['skein pr', 'Open a pull request for the newest run'],
-      ['skein pr 12 parser', 'Open one for a task of run 12'],
+      ['skein pr parser', 'Open one for a task'],
       ['skein pr 12 --print', 'Preview its text'],
     ],
     guide: 'guides/git.md',
@@ -589,7 +601,7 @@ export const INSPECT: Commands = {
       ...HOME,
     },
     examples: [
-      ['skein explain parser --run 12', 'Find out why a task did not land'],
+      ['skein explain parser --run 12', 'Find out why a task failed'],
       ['skein explain halt/3', 'See what a halt stopped'],
     ],
     guide: 'guides/audit.md',
@@ -600,7 +612,7 @@ export const INSPECT: Commands = {
     argumentsMax: 2,
     summary: 'Compare two runs, or the agents of one run',
     description: [
-      `Shows attempts, time and cost side by side, and how many of the changes that agents reported as done really landed. With one run, compares its agents. ${NEWEST}`,
+      `Shows attempts, time and cost side by side, and how many of the changes that agents reported as done really passed. With one run, compares its agents. ${NEWEST}`,
     ],
     flags: {},
     examples: [['skein compare 11 12', 'Compare two runs of the same tasks']],
