@@ -59,7 +59,7 @@ export async function baselineOnDemand(
     // A failure may come from the state of a service, which an earlier result does not reflect.
     if (isSettled && (hasPassed || !checks.usesServices)) known.push(earlier);
     else known.push(hasPassed && (await mayStandIn(now)) ? now : null);
-    if (known[index] === now && lacksTests === null && summarizeVerdict(now).passed > 0) uncompared.push(spec.name);
+    if (hasPassed && known[index] === now && lacksTests === null && summarizeVerdict(now).passed > 0) uncompared.push(spec.name);
   }
   const open = change?.problem == null ? specs.filter((_, index) => known[index] === null) : [];
   if (open.length > 0) start();

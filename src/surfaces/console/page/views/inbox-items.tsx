@@ -66,7 +66,7 @@ export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): V
   }
 }
 
-function Card(
+export function Card(
   props: Partial<Record<'title' | 'about' | 'actions' | 'children', Content>> & {
     label: string;
     tone: Tone;
@@ -96,7 +96,7 @@ function Card(
  * Marks a button for a keyboard shortcut. `inbox.tsx` clicks the button when `key` is pressed while the button's card has the
  * focus.
  */
-function withShortcut(key: string, button: View): View {
+export function withShortcut(key: string, button: View): View {
   return (
     <span class="inbox-key" data-key={key}>
       {button}
