@@ -1707,7 +1707,7 @@ export interface paths {
         };
         readonly get?: never;
         readonly put?: never;
-        /** Approve a held change. It is checked again, and has landed if the state is `landed` */
+        /** Approve a held change. It is checked again, and is ready if the state is `landed` */
         readonly post: operations["approveChange"];
         readonly delete?: never;
         readonly options?: never;
@@ -1794,6 +1794,57 @@ export interface paths {
         readonly put?: never;
         /** Check the planned commits again and move the branch. Fails if the plan has changed */
         readonly post: operations["landRun"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/pull-request": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Open or update the pull request of a ready task, like `skein pr` */
+        readonly post: operations["publishTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/dismiss": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Set aside a task that is ready, is held, has failed or asks a question */
+        readonly post: operations["dismissTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/pick": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Replace the task's change with that of another attempt. Answers with the task in which the work continues */
+        readonly post: operations["pickAttempt"];
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -1910,7 +1961,7 @@ export interface components {
         readonly AddTaskRequest: {
             readonly title: string;
             readonly text?: string;
-            /** @description Ids of tasks that must land first */
+            /** @description Ids of tasks that must be ready first */
             readonly needs?: readonly string[];
             /** @description Globs of the paths that it may change. They waive no review */
             readonly files?: readonly string[];
@@ -2042,7 +2093,7 @@ export interface components {
             readonly task: string | null;
             readonly title: string;
             readonly detail: string;
-            /** @description The label of a landed task, such as `confirmed`, or what is being done for its evidence */
+            /** @description The label of a finished task, such as `confirmed`, or what is being done for its evidence */
             readonly note: string;
             readonly since: string;
             readonly ticket: components["schemas"]["TicketLink"] | null;
@@ -2145,6 +2196,8 @@ export interface components {
             readonly removed: number;
             /** @description The kinds of the reasons for review that name this file */
             readonly heldFor: readonly string[];
+            /** @description Whether it has tests of the task's reproduction */
+            readonly isReproduction: boolean;
             /** @description Whether its diff marks lines that no test checks */
             readonly hasUncheckedLines: boolean;
         };
@@ -2152,7 +2205,10 @@ export interface components {
         readonly ChangedFiles: {
             readonly items: readonly components["schemas"]["ChangedFile"][];
             readonly next: string | null;
+            /** @description The commit that an approval must name */
             readonly change: string;
+            /** @description The commit that is shown, which also has the reproduction and derived files */
+            readonly commit?: string;
             readonly total: number;
             readonly added: number;
             readonly removed: number;
@@ -3015,7 +3071,9 @@ export interface components {
                 readonly request: number;
                 readonly question: number;
                 readonly change: number;
+                readonly failed: number;
                 readonly "dead-letter": number;
+                readonly ready: number;
                 readonly conflict: number;
             };
         };
@@ -3073,6 +3131,20 @@ export interface components {
             readonly item: components["schemas"]["HeldChange"];
         } | {
             /** @constant */
+            readonly kind: "failed";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["WaitingTask"];
+        } | {
+            /** @constant */
+            readonly kind: "ready";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["WaitingTask"];
+        } | {
+            /** @constant */
             readonly kind: "dead-letter";
             /** @description Unique within its kind */
             readonly id: string;
@@ -3108,6 +3180,8 @@ export interface components {
         };
         readonly LandRunRequest: {
             readonly plan: string;
+            /** @description Only this task, with its follow-ups and the tasks that it needs */
+            readonly task?: string;
         };
         /** LandedRun */
         readonly LandedRun: {
@@ -3651,6 +3725,10 @@ export interface components {
             /** @description What to do next; may be empty */
             readonly next: string;
         };
+        /** PublishedTask */
+        readonly PublishedTask: {
+            readonly url: string;
+        };
         readonly QuarantineMembersRequest: {
             /** @description Names of members, agents, clusters or sectors */
             readonly members: readonly string[];
@@ -3799,12 +3877,21 @@ export interface components {
                 readonly limit: number | null;
             };
             readonly landedOn: components["schemas"]["RunLanding"] | null;
-            /** @description The number of landed tasks that are on the run's branch, and have not reached the one that is checked out */
+            /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
             readonly onlyOnRunBranch: number;
             readonly columns: components["schemas"]["BoardCounts"];
             /** @description The URLs of those that `skein pr` has opened */
             readonly pullRequests: readonly string[];
             readonly baseline: readonly components["schemas"]["CheckVerdict"][];
+            /** @description What its goals have found */
+            readonly findings: readonly {
+                readonly kind: string;
+                readonly title: string;
+                /** @description A command that shows it */
+                readonly show: string;
+            }[];
+            /** @description Skipped tasks, measurements and warnings */
+            readonly notes: readonly string[];
             readonly alerts: readonly string[];
             /** @description The commands that continue the run, in order */
             readonly next: readonly string[];
@@ -3830,7 +3917,7 @@ export interface components {
         };
         /**
          * RunLanding
-         * @description The branch that is checked out, and how many of the landed tasks it has
+         * @description The branch that is checked out, and how many of the finished tasks it has
          */
         readonly RunLanding: {
             readonly branch: string;
@@ -3895,7 +3982,7 @@ export interface components {
             readonly landed: number;
             readonly held: number;
             readonly landedOn: components["schemas"]["RunLanding"] | null;
-            /** @description The number of landed tasks that are on the run's branch, and have not reached the one that is checked out */
+            /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
             readonly onlyOnRunBranch: number;
             /** @description In millionths of a USD */
             readonly cost: number | "unknown";
@@ -4149,15 +4236,16 @@ export interface components {
             readonly place: components["schemas"]["TaskPlace"] | null;
             /** @description Whether its run is live */
             readonly live: boolean;
+            readonly isDismissed: boolean;
             /** @description Whether its run has a reviewer agent */
             readonly hasReviewer: boolean;
             readonly text: string;
             readonly files: readonly string[];
             readonly needsReview: readonly components["schemas"]["ReviewReason"][];
             readonly notes: readonly string[];
-            /** @description Of a landed task: whether it is verified, and who approved it */
+            /** @description Of a finished or held task: its label in a sentence, and who approved it */
             readonly standing: string;
-            /** @description What was measured about its landed or held change, one statement each */
+            /** @description What was measured about its finished or held change, one statement each */
             readonly evidence: readonly string[];
             readonly reproduction: {
                 readonly author: string;
@@ -4167,6 +4255,14 @@ export interface components {
                 /** @description If the change is held because it fails these tests, the end of their output */
                 readonly failure: string;
             } | null;
+            /** @description What the task asks for, as the author of its reproduction has listed it */
+            readonly requirements: readonly {
+                readonly text: string;
+                /** @enum {string} */
+                readonly status: "shown" | "failing" | "left";
+                readonly tests: number;
+                readonly why: string;
+            }[];
             readonly candidates: components["schemas"]["TaskCandidates"] | null;
             readonly fleetTask: components["schemas"]["FleetTaskName"] | null;
             readonly followUp: string | null;
@@ -4235,7 +4331,7 @@ export interface components {
         };
         /**
          * TaskPlace
-         * @description Where the change of a landed task is now
+         * @description Where the change of a finished task is now
          */
         readonly TaskPlace: {
             /**
@@ -4403,6 +4499,22 @@ export interface components {
             /** @description What could not be checked */
             readonly unchecked: readonly string[];
         };
+        /** WaitingTask */
+        readonly WaitingTask: {
+            readonly run: string;
+            readonly task: string;
+            /** @description The task itself, or the follow-up that the other fields describe */
+            readonly latest: string;
+            readonly title: string;
+            readonly agent: string;
+            /** @description Why it has failed */
+            readonly detail: string;
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
+            readonly filesTotal: number;
+            readonly since: string;
+        };
     };
     responses: {
         /** @description An error, as RFC 9457 problem details */
@@ -4448,8 +4560,8 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
-                readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "dead-letter" | "conflict";
-                readonly without?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "dead-letter" | "conflict";
+                readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "failed" | "dead-letter" | "ready" | "conflict";
+                readonly without?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "failed" | "dead-letter" | "ready" | "conflict";
             };
             readonly header?: never;
             readonly path?: never;
@@ -7241,7 +7353,9 @@ export interface operations {
     };
     readonly planLanding: {
         readonly parameters: {
-            readonly query?: never;
+            readonly query?: {
+                readonly task?: string;
+            };
             readonly header?: never;
             readonly path: {
                 readonly run: string;
@@ -7284,6 +7398,79 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["LandedRun"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly publishTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["PublishedTask"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly dismissTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["EditedTask"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly pickAttempt: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["EditedTask"];
                 };
             };
             readonly default: components["responses"]["Problem"];

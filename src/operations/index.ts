@@ -49,7 +49,15 @@ export { meshStatus } from './mesh-status.ts';
 export { namesMesh, normalizeMeshTarget } from './mesh-targets.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
 export { Resources } from './resources.ts';
-export { chosenRun, chosenRunForTask, newestRunWithTask, runNumber } from './run-names.ts';
+export {
+  chosenRun,
+  chosenRunForTask,
+  newestRunWithTask,
+  runNumber,
+  KIND_NAMES,
+  describeFit,
+  type TaskSearch,
+} from './run-names.ts';
 export { connectToFleet, hasRunningFleet, type RunningFleetLink } from './running-fleet.ts';
 export type { readSpending, Spending, SPENDING_GROUPS, SpendingTable } from './spending.ts';
 export type { runSpending } from './spending-sources.ts';

@@ -1,7 +1,8 @@
 /** Resolves a name that the user typed to a run number. */
 import type { Outcome } from '../platform/index.ts';
 import { refuse } from '../platform/problem.ts';
-import type { Fleet } from './repo/index.ts';
+import { shellWord } from '../core/kernel/shell-quote.ts';
+import type { Fleet, TaskKind, TaskOutline } from './repo/index.ts';
 
 /** Parses a run name. `12`, `run/12` and `skein/12` are the same run. */
 export function runNumber(name: string): Outcome<string> {
@@ -29,11 +30,44 @@ export async function newestRunWithTask(runs: Fleet, task: string): Promise<stri
   return null;
 }
 
-/** The run that was named, else the newest that has the task, else the newest. */
+/** How a command finds the task that it was given without a run. */
+export interface TaskSearch {
+  /** The tasks that the command can act on. Default: all that need a person or are in progress. */
+  readonly kinds?: readonly TaskKind[];
+  /** Asks a person which of several tasks is meant. Resolves with null if there is nobody to ask. */
+  readonly ask?: (fitting: readonly TaskOutline[]) => Promise<TaskOutline | null>;
+}
+
+/** The run that was named, else the one in which the task fits `search`, else the newest that has the task, else the newest. */
 export async function chosenRunForTask(
   runs: Fleet,
   name: string | null | undefined,
   task: string | undefined,
+  { kinds, ask }: TaskSearch = {},
 ): Promise<Outcome<string>> {
-  return chosenRun(runs, name ?? (task === undefined ? null : await newestRunWithTask(runs, task)));
+  if (name != null || task === undefined) return chosenRun(runs, name);
+  const { waiting, working } = await (await import('./repo/open.ts')).listTasks(runs);
+  const fitting = [...waiting, ...working]
+    .filter((one) => (one.task === task || one.original === task) && (kinds?.includes(one.kind) ?? true))
+    .toSorted((a, b) => Number(b.run) - Number(a.run));
+  if (fitting.length === 0) return chosenRun(runs, await newestRunWithTask(runs, task));
+  const chosen = fitting.length === 1 ? fitting[0]! : ((await ask?.(fitting)) ?? null);
+  if (chosen !== null) return { ok: true, value: chosen.run };
+  const next = `put the run's number before the task, such as: ${fitting[0]!.run} ${shellWord(task)}`;
+  return refuse('usage', `which task ${task} do you mean? ${fitting.length} runs have one`, fitting.map(describeFit), next);
+}
+
+/** What a task needs, as people read it. */
+export const KIND_NAMES: Readonly<Record<TaskKind, string>> = {
+  question: 'needs input',
+  change: 'needs review',
+  failed: 'not done',
+  ready: 'ready',
+  working: 'in progress',
+  dismissed: 'dismissed',
+  closed: 'closed',
+};
+
+export function describeFit({ run, kind, title, agent }: TaskOutline): string {
+  return `run ${run}: ${title} (${[KIND_NAMES[kind], agent].filter((part) => part !== '').join(', ')})`;
 }

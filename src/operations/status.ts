@@ -15,6 +15,8 @@ export interface DirectoryStatus {
   /** The run that was named, or else the newest. */
   readonly run: string | null;
   readonly hosts: HostsStatus | null;
+  /** Whether the caller has asked for one run or host. */
+  readonly isNamed: boolean;
 }
 
 /** Everything in a state directory besides its runs. */

@@ -10,7 +10,7 @@ import { eventsBetween } from '../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../src/surfaces/cli/run/progress.ts';
 import { openTasks, runReportLines } from '../../src/surfaces/cli/run/report.ts';
 import { diffLines } from '../../src/surfaces/cli/run/review-diff.ts';
-import { diffPage } from '../../src/surfaces/report/diff-page.ts';
+import { diffPage } from '../../src/surfaces/shared/diff/diff-page.ts';
 import { reportPage } from '../../src/surfaces/report/page.ts';
 import { attemptMarks, diffMarks } from '../../src/surfaces/shared/diff-marks.ts';
 import { RunEvent, RunSummary } from '../../src/surfaces/shared/schema.ts';

@@ -22,8 +22,8 @@ const RUN_IO = [...SHARED_IO, 'features/run/checks/io', 'features/run/goals/io']
 const OPERATION_CHAIN = ['repo', 'backup', 'ledger'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   cli: ['shared', 'console', 'report', 'http', 'mcp', 'a2a'],
-  http: ['shared', 'console', 'report'],
-  report: ['shared', 'console'],
+  report: ['shared', 'console', 'http'],
+  http: ['shared', 'console'],
 };
 /** The files directly in `src/`. */
 export const PUBLIC_API = '.';

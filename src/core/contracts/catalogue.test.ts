@@ -63,6 +63,7 @@ const NUMBERS = [
   '110 work.intent.delivery.v1',
   '111 work.intent.reply.v1',
   '112 work.intent.outward.v1',
+  '113 work.intent.dismissal.v1',
   '200 fleet.event.offer.v1',
   '201 fleet.intent.need.v1',
   '202 fleet.intent.request.v1',

@@ -53,6 +53,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [110, work.DeliveryIntent],
   [111, work.ReplyIntent],
   [112, work.OutwardIntent],
+  [113, work.DismissalIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

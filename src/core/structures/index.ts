@@ -37,6 +37,15 @@ export { RIBLT_CELL_BYTES, RibltSketch } from './riblt.ts';
 export { TimingWheel } from './timing-wheel.ts';
 export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts';
 export { INVISIBLE, spellOut } from './invisible-text.ts';
-export { contractName, failureKind, failureName, operationName, ruleName, taskDetailText, violationText } from './plain-names.ts';
+export {
+  contractName,
+  failureKind,
+  failureName,
+  operationName,
+  ruleName,
+  taskDetailText,
+  violationText,
+  exitText,
+} from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';

@@ -92,3 +92,10 @@ export function failureName(failure: Failure): string {
   const kind = failureKind(failure);
   return kind === 'thrown' ? `threw ${failure.error!.name}` : (FAILURE_NAMES.get(kind) ?? kind.replaceAll('-', ' '));
 }
+
+/** A summary's `exit.why` for people. The JSON keeps its released phrases, in which "landed" means the run's own branch. */
+export function exitText(why: string): string {
+  return why
+    .replace(/^(all (?:remaining )?tasks) landed/, '$1 are done')
+    .replace(/^(\d+ tasks? \w+ found, \d+) landed/, '$1 done');
+}

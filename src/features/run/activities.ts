@@ -31,6 +31,7 @@ import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
 import { mergingBaseline, resolutionTake } from './delivery/merge-activities.ts';
+import { withContent } from './delivery/commit-content.ts';
 import { regenerating } from './delivery/regenerated-compose.ts';
 import { runChecks } from './checks/run-checks.ts';
 import { assessActivity } from './verdict/assess-change.ts';
@@ -152,7 +153,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         payload,
         confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
-    'work.compose': (payload, io) => compose(payload, confine(payload.task, payload.repository, io)),
+    'work.compose': (payload, io) => withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) =>
       findingOmittedTests(groupingLandedChecks(check))(payload, confine(payload.task, payload.repository, io)),
     'work.land': withChangeSummaries(landActivity()),

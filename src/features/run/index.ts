@@ -111,7 +111,7 @@ export { readUserReproduction } from './change-check/user-reproduction.ts';
 export { NO_CHECKS } from './checks/io/detect.ts';
 export { landRun } from './delivery/land-run.ts';
 export { allPatches, type ChangedFile, changedFiles, type FilePatch, filePatch } from './history/changed-files.ts';
-export { Deliveries, type Delivered } from './delivery/deliveries.ts';
+export { Deliveries, type Delivered, readRunLedger } from './delivery/deliveries.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, resolvePersonName } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
@@ -137,6 +137,12 @@ export {
   shortfallReasons,
   uncheckedLines,
   unusableOutputLines,
+  addedTests,
+  fileListText,
+  listedRequirements,
+  taskContent,
+  taskLabel,
+  type Labelled,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
@@ -161,3 +167,7 @@ export {
   readLandedDecisions,
 } from './history/earlier-work/decisions.ts';
 export { storeVersion } from './history/reputation/archive.ts';
+export { dismissedTasks, newestTasks, originalId, progressMark } from './delivery/dismissals.ts';
+export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/ready-tasks.ts';
+export { runCache } from './history/run-cache.ts';
+export { withRelatedTasks } from './delivery/task-selection.ts';

@@ -61,11 +61,12 @@ const SIGNED_INTENTS: Readonly<Record<SignedCommand, Contract>> = {
   'cancel-task': work.CancelTaskIntent,
   delivery: work.DeliveryIntent,
   outward: work.OutwardIntent,
+  dismissal: work.DismissalIntent,
   reply: work.ReplyIntent,
 };
 
 /**
- * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a delivery to a branch or an
+ * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a dismissal, a delivery to a branch or an
  * external (`outward`) action such as a push.
  */
 export type OpenReason =
@@ -73,6 +74,7 @@ export type OpenReason =
   | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
   | { readonly kind: 'review'; readonly review: work.Review }
   | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
+  | { readonly kind: 'dismissal'; readonly dismissal: work.Dismissal }
   | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 export interface LiveOptions {
@@ -317,6 +319,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         case 'cancel-task':
         case 'reply':
         case 'outward':
+        case 'dismissal':
         case 'delivery': {
           const data = { ...(request[request.verb] as object), run };
           if (!(await hasValidSignature(places, request.verb, data, request['proof'])))
@@ -340,6 +343,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     if (beginning.kind === 'start') await host.send(work.RunIntent, beginning.spec);
     else if (beginning.kind === 'review') await host.send(work.ReviewIntent, beginning.review);
     else if (beginning.kind === 'delivery') await host.send(work.DeliveryIntent, beginning.delivery);
+    else if (beginning.kind === 'dismissal') await host.send(work.DismissalIntent, beginning.dismissal);
     else if (beginning.kind === 'outward') await host.send(work.OutwardIntent, beginning.outward);
     else {
       const { kind: _kind, ...resume } = beginning;

@@ -475,6 +475,8 @@ export interface ReplyOptions extends TaskEditOptions {
    * Whether the person's edits in the task's checkout, which `Runs.open` creates, are submitted with the reply. Default: true.
    */
   readonly edits?: boolean;
+  /** Submits the change of this attempt, such as another candidate, in place of the task's own. The text must then be empty. */
+  readonly attempt?: number;
   /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
   readonly costMax?: number | null;
   /** If the run has to be resumed: the daily budget in millionths of a USD. */

@@ -2,6 +2,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import { spellOut } from '../../core/structures/index.ts';
 import { allPatches, type ChangedFile, changedFiles, type FilePatch, type RunView } from '../../features/run/index.ts';
+import { addedTests, taskContent } from '../../features/run/verdict/evidence-display.ts';
 import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;
@@ -15,7 +16,7 @@ export interface StoredChange {
   readonly reasons: readonly work.ReviewReason[];
   readonly filesTotal: number;
   /** The changed files with their diffs, or null if even the list of files is too large. */
-  readonly files: readonly (ChangedFile & { readonly diff: FilePatch })[] | null;
+  readonly files: readonly (ChangedFile & { readonly diff: FilePatch; readonly isReproduction?: boolean })[] | null;
 }
 
 /**
@@ -27,16 +28,20 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
   const attempt = attempts.findLast(({ change }) => change !== null);
   if (attempt === undefined) return undefined;
+  const owner = tasks.find((task) => task.attempts.includes(attempt))!;
+  const content = attempt.outcome === owner.state ? taskContent(owner) : null;
+  const shown = content?.commit ?? attempt.change!;
+  const tests = new Set(content === null ? [] : addedTests(owner).map(({ path }) => path));
   const summary = {
     commit: attempt.change!,
     attempt: attempt.fence,
     reasons: held?.needsReview ?? [],
-    filesTotal: attempt.filesTotal,
+    filesTotal: (content ?? attempt).filesTotal,
   };
-  const listed = await changedFiles(repository, summary.commit);
+  const listed = await changedFiles(repository, shown);
   let charsLeft = CHARS_MAX - JSON.stringify(listed).length;
   if (!listed.ok || charsLeft < 0) return { ...summary, files: null };
-  const patches = (await allPatches(repository, summary.commit, listed.value)) ?? [];
+  const patches = (await allPatches(repository, shown, listed.value)) ?? [];
   // Keep the smallest patches first, so that a lock file does not displace the code.
   const keptPatches = new Map(
     [...patches.entries()]
@@ -46,7 +51,11 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
   return {
     ...summary,
-    files: listed.value.map((file, i) => ({ ...file, diff: keptPatches.has(i) ? { patch: keptPatches.get(i)! } : { omitted } })),
+    files: listed.value.map((file, i) => ({
+      ...file,
+      ...(tests.has(file.path) && { isReproduction: true }),
+      diff: keptPatches.has(i) ? { patch: keptPatches.get(i)! } : { omitted },
+    })),
   };
 }
 

@@ -17,7 +17,13 @@ export async function readStatus(directory: Directory, subject: string | null): 
   const chosen = await chosenRun(runs, subject);
   const listed = subject !== null && chosen.ok ? NO_HOSTS : listHosts(home);
   const hasHosts = listed.hosts.length + listed.unreadable.length > 0;
-  const status = { kind: 'directory', runs, run: chosen.ok ? chosen.value : null, hosts: null } as const;
+  const status = {
+    kind: 'directory',
+    runs,
+    run: chosen.ok ? chosen.value : null,
+    hosts: null,
+    isNamed: subject !== null,
+  } as const;
   if (chosen.ok && !hasHosts) return status;
   const read = await runs.halts();
   const halts = read.ok ? read.value : [];

@@ -113,7 +113,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
  * may have landed before the fork point.
  */
 function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
-  const stateText = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
+  const stateText = state === 'landed' ? `already committed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
 }
 

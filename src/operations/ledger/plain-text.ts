@@ -125,6 +125,7 @@ export function plainTaskEntry(kind: string, body: Body): { readonly plain?: str
   const { fence, by } = body;
   if (TASK_DECISIONS.some((field) => field in body)) return { plain: formatEntry(kind, body) };
   if ('added' in body && typeof by === 'string') return { plain: `added to the run by ${by}` };
+  if ('dismissed' in body) return { plain: formatEntry(kind, body) };
   if ('cancelled' in body) return { plain: `cancelled by ${String(by)}` };
   const isByPerson = 'refused' in body && typeof by === 'string';
   if (typeof fence !== 'number' || !(isByPerson || ATTEMPT_DECISIONS.some((field) => field in body))) return {};

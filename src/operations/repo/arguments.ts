@@ -145,12 +145,20 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   addTask: { run, task: newTask, options: addOptions },
   addTasks: { run, file: text, options: addOptions },
   cancelTask: { run, task: text, options: person },
+  dismissTask: { run, task: text, options: person },
   reply: {
     run,
     task: text,
     text,
     options: is.optional(
-      is.shape({ by: text, id: text, edits: is.boolean, costMax: is.nullable(is.integer(0)), costDayMax: is.nullable(count) }),
+      is.shape({
+        by: text,
+        id: text,
+        edits: is.boolean,
+        attempt: is.integer(1),
+        costMax: is.nullable(is.integer(0)),
+        costDayMax: is.nullable(count),
+      }),
     ),
   },
   merge: {

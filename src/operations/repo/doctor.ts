@@ -216,7 +216,7 @@ export async function examineHome(
 function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
   if (phase === 'unreadable') return [warning(`run ${run}`, reason, `skein status ${run}`)];
   if (phase !== 'interrupted') return [];
-  return [warning(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
+  return [warning(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks done`, `skein resume ${run}`)];
 }
 
 /**

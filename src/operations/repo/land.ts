@@ -8,7 +8,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
-import { refuse } from '../../platform/problem.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { failure as problem, refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
   LandOptions,
@@ -25,9 +26,11 @@ import { type Site, storedRun } from './run-records.ts';
 const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
+const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'failed', 'blocked']);
 
 type Entry =
   | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
+  | { readonly kind: 'dismissal'; readonly dismissal: work.Dismissal }
   | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 /**
@@ -59,6 +62,30 @@ export async function land(
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
 }
 
+/** Records in the run's ledger that a person has set a task aside, together with its follow-ups. */
+export async function dismiss(site: Site, run: string, id: string, by = ''): Promise<Outcome<work.TaskRecord>> {
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const { view, reading } = stored.value;
+  const { catchProblem, findTask } = await import('../../features/run/delivery/reply-to-task.ts');
+  const { originalId, progressMark } = await import('../../features/run/delivery/dismissals.ts');
+  return catchProblem(async () => {
+    const task = findTask(view, id);
+    if (reading.owner !== null && !SETTLED.has(task.state))
+      throw problem('refused', `task ${id} is still in progress`, `skein task cancel ${shellWord(id)} --run ${run}`);
+    if (reading.owner === null && view.run.endedAt === null)
+      throw problem(
+        'refused',
+        `run ${run} was interrupted, so its ledger cannot record that`,
+        `skein resume ${run}, or skein runs drop ${run}`,
+      );
+    const dismissal = { run, task: originalId(task), mark: progressMark(task) };
+    const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
+    if (failure !== null) throw problem('refused', `task ${id} was not dismissed: ${failure}`, `skein status ${run}`);
+    return task;
+  });
+}
+
 /** Records outward actions, such as pushes and pull requests, in the run's ledger. Returns a warning if that failed. */
 export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
   for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
@@ -79,7 +106,7 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
 async function recordInLedger(site: Site, by: string, buildEntry: (person: string) => Entry): Promise<string | null> {
   const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
   const entry = buildEntry(await resolvePersonName(site.repository, by));
-  const data = entry.kind === 'delivery' ? entry.delivery : entry.outward;
+  const data = entry.kind === 'delivery' ? entry.delivery : entry.kind === 'dismissal' ? entry.dismissal : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
     const stored = await storedRun(site, data.run);
     if (!stored.ok) return stored.problem.what;

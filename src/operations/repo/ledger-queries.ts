@@ -106,7 +106,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
     const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
     return refuse('refused', what, [], `skein explain TASK --run ${from} --trace`);
   }
-  const run = await allocateRun(site.io, site.repository, view.run.spec.base);
+  const run = await allocateRun(site.io, site.repository, view.run.spec.userBase ?? view.run.spec.base);
   await ensureBranch(site.io, site.repository, run, view.run.tip);
   await writeFork(site.places, site.repository, { from, run, entry }, records);
   return { ok: true, value: { run, from, entry, records: records.length, branch: `skein/${run}` } };

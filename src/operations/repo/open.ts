@@ -16,7 +16,8 @@ import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
-import { land, publish, publishTasks, recordSent } from './land.ts';
+import { dismiss, land, publish, publishTasks, recordSent } from './land.ts';
+import type { TaskList } from './task-list.ts';
 import { orderHalt } from './run-halts.ts';
 
 /**
@@ -99,6 +100,13 @@ export function recordNotifications(runs: Fleet, run: string, sent: Parameters<t
   return recordSent(sites.get(runs)!, run, sent);
 }
 
+/** Lists the tasks that need a person: those of all runs, or of `only` one. */
+export async function listTasks(runs: Fleet, only?: string): Promise<TaskList> {
+  const places = repositoryPlaces(runs.repository, process.env, runs.home);
+  const site = { io: { exec: direct }, repository: runs.repository, hasGit: true, places, halts: new Halts(places) };
+  return (await import('./task-list.ts')).readTaskList(sites.get(runs) ?? site, only);
+}
+
 function createRuns(site: Site): Fleet {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status` and `halt` must start quickly.
@@ -125,6 +133,7 @@ function createRuns(site: Site): Fleet {
     addTasks: async (run, file, options = {}) => (await loadTaskEditing()).addTasks(runAccess(site, run), run, file, options),
     addTask: async (run, task, options = {}) => (await loadTaskEditing()).addTask(runAccess(site, run), run, task, options),
     cancelTask: async (run, task, options = {}) => (await loadTaskEditing()).cancelTask(runAccess(site, run), run, task, options),
+    dismissTask: (run, task, options = {}) => dismiss(site, run, task, options.by),
 
     list: () => listRuns(site),
     read: (run) => readRun(site, run),

@@ -13,6 +13,7 @@ import { rememberSpent } from '../../features/run/plan/daily-budget.ts';
 import { keepDecisions } from '../../features/run/history/earlier-work/decisions.ts';
 import { keepHistory } from '../../features/run/history/reputation/reputation.ts';
 import { keepLessons } from '../../features/run/history/skills/lessons.ts';
+import { dismissedTasks } from '../../features/run/delivery/dismissals.ts';
 import { editedCheckouts, removeCheckouts } from '../../features/run/delivery/task-checkout.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -88,12 +89,14 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   if (!(await isKnownRun(site, run))) return unknownRun(site, run);
   const stored = await storedRun(site, run);
   if (stored.ok && stored.value.reading.owner !== null) return alreadyRunningProblem(run, stored.value.reading.owner);
-  const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
+  const dismissed = stored.ok ? await dismissedTasks(site.repository, stored.value.view) : new Set<string>();
+  const tasks = stored.ok ? stored.value.view.tasks.filter(({ spec }) => !dismissed.has(spec.id)) : [];
+  const held = tasks.filter(({ state }) => state === 'held').length;
   if (held > 0 && !force) {
     const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
     return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
   }
-  const taskNeedingInput = stored.ok ? stored.value.view.tasks.find(({ state }) => state === 'needs-input') : undefined;
+  const taskNeedingInput = tasks.find(({ state }) => state === 'needs-input');
   if (taskNeedingInput !== undefined && !force)
     return refuse(
       'refused',
@@ -109,11 +112,11 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
       edited,
       `skein reply ${run} TASK, or skein runs drop ${run} --force`,
     );
-  const unmerged = await unlandedCommits(site.io, site.repository, run);
+  const unmerged = await unlandedCommits(site.io, site.repository, run, dismissed);
   if (unmerged > 0 && !force) {
     return refuse(
       'refused',
-      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
+      `run ${run} has ${unmerged} ready ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
       [],
       `skein land ${run}, or skein runs drop ${run} --force`,
     );

@@ -13,6 +13,7 @@ import type { RunView } from '../../features/run/types.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 const VIEWS_KEPT = 4;
+const PINNED = 'pinned';
 
 export interface RunSnapshot {
   readonly view: RunView;
@@ -39,6 +40,7 @@ export class RunReader<T> {
   readonly #digest: (run: string, found: Outcome<RunSnapshot>) => T;
   readonly #digests = new Map<string, Cached<T>>();
   readonly #views = new Map<string, Cached<Outcome<RunSnapshot>>>();
+  readonly #pinned = new Set<string>();
 
   constructor(repository: string, digest: (run: string, found: Outcome<RunSnapshot>) => T) {
     const places = repositoryPlaces(repository);
@@ -55,6 +57,12 @@ export class RunReader<T> {
     const names = await readdir(join(this.#site.places.home, 'runs')).catch(() => [] as string[]);
     for (const run of this.#digests.keys()) if (!names.includes(run)) this.#digests.delete(run);
     return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
+  }
+
+  /** From now on, answers with this snapshot instead of reading the run's store. */
+  pin(run: string, snapshot: RunSnapshot): void {
+    this.#pinned.add(run);
+    this.#views.set(run, { stamp: PINNED, value: { ok: true, value: snapshot } });
   }
 
   async read(run: string): Promise<Outcome<RunSnapshot>> {
@@ -90,6 +98,7 @@ export class RunReader<T> {
 
   /** A value that changes with each commit. Null if the store cannot be read; `storedRun` then reports why. */
   #stamp(run: string): string | null {
+    if (this.#pinned.has(run)) return PINNED;
     try {
       return JSON.stringify(readStore(this.#site.places.store(run), []));
     } catch (error) {

@@ -18,7 +18,10 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
-import { runCost, runGauges, viewFromRecords } from '../../features/run/projection.ts';
+import { storeVersion } from '../../features/run/history/reputation/archive.ts';
+import { runCache } from '../../features/run/history/run-cache.ts';
+import type { RunOutline } from './run-outline.ts';
+import { runGauges, viewFromRecords } from '../../features/run/projection.ts';
 import { directorySize } from '../../features/run/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
@@ -49,33 +52,35 @@ const STARTING_MS = 30_000; // a run without a record is reported as starting fo
 
 /** Lists the runs, newest first. */
 export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
-  const names = await readdir(join(site.places.home, 'runs')).catch(() => [] as string[]);
-  const numbers = names.filter((name) => /^[1-9]\d{0,8}$/.test(name));
   const claimed = await runsClaimedInThisTree(site);
-  const runs = [...new Set([...numbers, ...claimed])].toSorted((a, b) => Number(b) - Number(a));
+  const runs = [...new Set([...(await storedRunNumbers(site)), ...claimed])].toSorted((a, b) => Number(b) - Number(a));
   const rows: RunRow[] = [];
   for (const run of runs.filter(isListed)) {
-    const branch = `skein/${run}`;
-    const stored = await storedRun(site, run);
-    if (!stored.ok) {
-      rows.push({ run, phase: 'unreadable', reason: stored.problem.what, startedAt: 0, tasks: 0, landed: 0, branch });
-      continue;
-    }
-    const { view, reading } = stored.value;
-    const { phase, reason, startedAt, landed } = view.run;
-    const hasEnded = phase === 'finished' || phase === 'stopped';
-    rows.push({
-      run,
-      phase: hasEnded || reading.owner !== null ? phase : 'interrupted',
-      reason,
-      startedAt,
-      tasks: view.tasks.length,
-      landed,
-      branch,
-      cost: runCost(view),
-    });
+    const outline = await readOutline(site, run);
+    const empty = { startedAt: 0, tasks: 0, landed: 0, branch: `skein/${run}` };
+    rows.push(outline.ok ? outline.value.row : { run, phase: 'unreadable', reason: outline.problem.what, ...empty });
   }
   return rows;
+}
+
+/** The runs that have a directory, newest first. */
+export async function storedRunNumbers({ places }: Site): Promise<string[]> {
+  const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
+  return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
+}
+
+export async function readOutline(site: Site, run: string): Promise<Outcome<RunOutline>> {
+  const version = storeVersion(site.places.store(run));
+  const cache = runCache<RunOutline>(site.places, run, 'outline', version);
+  const cached = cache.get();
+  if (cached !== undefined) return { ok: true, value: cached };
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const isLive = stored.value.reading.owner !== null;
+  const outline = await (await import('./run-outline.ts')).outlineRun(site, stored.value.view, { version, isLive });
+  // A process can die without a commit, so the version does not tell whether the run is still live.
+  if (!isLive) cache.put(outline);
+  return { ok: true, value: outline };
 }
 
 export async function readRun(site: Site, run: string): Promise<Outcome<RunReading>> {

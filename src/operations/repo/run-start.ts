@@ -73,7 +73,7 @@ async function allocateAndOpen(
   if (!remoteMachines.ok) return remoteMachines;
   await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
   const agents = await withReputations(site, prepared.spec.agents);
-  const run = await allocateRun(site.io, site.repository, prepared.spec.base);
+  const run = await allocateRun(site.io, site.repository, prepared.spec.userBase ?? prepared.spec.base);
   if (caller !== undefined) writeCaller(site.places, run, caller);
   await ensureBranch(site.io, site.repository, run, prepared.spec.base);
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');

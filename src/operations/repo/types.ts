@@ -133,6 +133,11 @@ export interface Runs {
   /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
   cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /**
+   * Sets aside a task that is ready, is held, has failed or asks a question. It then no longer waits for a person, `land` leaves
+   * it out unless it is named, and its list runs it again. That ends when the task gets a reply or is worked on.
+   */
+  dismissTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /**
    * Sends a message to a task in any state, together with any edits that a person made in the task's checkout (see `open`).
    * `text` may be empty if there are edits. The task's agent continues its conversation. Resolves once the reply is durable. A
    * run that has ended is resumed in this process, under the run's own limits.

@@ -350,7 +350,7 @@ type RunEvent = { readonly type: string } & Readonly<Record<'task' | 'agent' | '
 function formatProgress({ type, agent, outcome, commit }: RunEvent): string {
   if (type === 'attempt-started') return `${agent} started an attempt`;
   if (type === 'attempt-ended') return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
-  return type === 'landed' ? `landed as ${commit}` : '';
+  return type === 'landed' ? `ready as ${commit}` : '';
 }
 
 /** The final status text. The client cannot run Skein's commands, so a question or a held change is explained in full. */
@@ -361,7 +361,7 @@ function outcomeText({ run, tasks, exit }: RunSummary): string {
   const held = tasks.find(({ state }) => state === 'held');
   if (held === undefined) return exit.why;
   return [
-    'The change has not landed, because it needs review:',
+    'The change is not ready, because it needs review:',
     ...(held.needsReview ?? []).map(({ kind, detail }) => `- ${kind}: ${detail}`),
     `It is kept in run ${run}. Only a person with access to the repository can approve it (skein review ${run}). Sending the task again starts a new run.`,
   ].join('\n');

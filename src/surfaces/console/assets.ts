@@ -48,6 +48,18 @@ export async function findAsset(path: string): Promise<Asset | null> {
   };
 }
 
+/** The script and the style sheet of a run's report. From source, they are bundled on use. */
+export async function reportAssets(): Promise<{ readonly script: string; readonly style: string }> {
+  const extension = extname(import.meta.filename);
+  const tool = new URL(`../../../tools/console/bundle${extension}`, import.meta.url);
+  const read = (name: string): Promise<string> => readFile(new URL(`report/${name}`, import.meta.url), 'utf8');
+  const { script, style } =
+    extension === '.ts'
+      ? await ((await import(tool.href)) as { bundleReport: typeof reportAssets }).bundleReport()
+      : { script: await read('report.js'), style: await read('report.css') };
+  return { script, style: `:root{${COLORS.join(';')}}${style}` };
+}
+
 /** A build contains the bundled page. From source, it is bundled on the first request. */
 async function loadFiles(): Promise<Files> {
   const extension = extname(import.meta.filename);

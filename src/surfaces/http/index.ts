@@ -2,3 +2,8 @@
 export { openAccess } from './access/index.ts';
 export { monitoringMount } from './monitoring.ts';
 export { type ApiServer, serveApi, type ServeOptions } from './server.ts';
+export { openContext, type ApiContext } from './context.ts';
+export { type ApiRequest } from './route.ts';
+export { runReader } from './routes/runs-data.ts';
+export { COLUMNS } from './routes/runs-schemas.ts';
+export { RUN_ROUTES } from './routes/runs.ts';

@@ -20,7 +20,7 @@ const WAIT_S = 50; // many clients time out after a minute
 const TEXT_MAX = 200_000;
 
 const INSTRUCTIONS =
-  'Skein runs agents on this repository and records what happened. Call recall before you start work here, and learn to store what the next agent should know. A task that landed passed the checks of this repository; explain shows why a task did not land. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. A task in the state needs-input has a question: tell the user, who answers with skein reply. Do not run these commands yourself.';
+  'Skein runs agents on this repository and records what happened. Call recall before you start work here, and learn to store what the next agent should know. A task in the state landed passed the checks of this repository and is ready on the branch of its run: tell the user, who brings it to their own branch with skein land. The inbox field of status and review lists all tasks that need the user, and explain shows why one failed. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. A task in the state needs-input has a question: tell the user, who answers with skein reply. Do not run these commands yourself.';
 
 export interface McpOptions extends ToolContext {
   /** The command-line flags for every run that the client starts. Null if the client may not start runs. */

@@ -93,7 +93,7 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'status',
     true,
-    'Shows the state of a run: its tasks, what landed on its branch, what was rejected and why, and the cost. Can also show the running mesh.',
+    'Lists the tasks of all runs that need a person, and shows the state of one run: its tasks, what is ready on its branch, what was rejected and why, and the cost. Can also show the running mesh.',
     Type.Object(
       { of: Type.Optional(text('A run number such as 12, or mesh, sector/3 or agent/812 (default: the newest run)')) },
       closed,
@@ -132,7 +132,7 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'explain',
     true,
-    'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
+    'Lists every recorded step of a task or message and who decided it. Use it to find out why a task passed, was rejected or is still open.',
     Type.Object(
       { what: text('Id of a task or a message'), run, user: Type.Optional(text('The end user whose message it is')) },
       closed,
@@ -143,7 +143,7 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'review',
     true,
-    'Lists the changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
+    'Lists the tasks that need a person: held changes, questions, failures and ready changes. The held changes of one run come with their diffs. Show them to the user: only a person may approve or reject them.',
     Type.Object({ run }, closed),
     async ({ run: of = null }, context) => {
       // `reach` chooses where to look. Approval requests may be in a fleet of the cluster, but a run is always in the local state
@@ -215,7 +215,7 @@ export const TOOLS: readonly Tool[] = [
 export const RUN_TOOL: Tool = tool(
   'run',
   false,
-  'Runs agents on tasks, each in a private clone, and lands the changes that pass the checks on a new branch. Without tasks, looks for work such as type errors and lint findings. Returns when the run ends, or after wait_s seconds while the run continues; then call status.',
+  'Runs agents on tasks, each in a private clone, and commits the changes that pass the checks to a new branch. Without tasks, looks for work such as type errors and lint findings. Returns when the run ends, or after wait_s seconds while the run continues; then call status.',
   Type.Object(
     {
       tasks: Type.Optional(

@@ -21,7 +21,6 @@ import {
   type OperationPicture,
 } from '../../features/mesh/index.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
-import { enhancePage } from './browser.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { STYLE } from './style.ts';
@@ -46,7 +45,17 @@ const MESH_STYLE = `
 .story{list-style:none;padding:0;margin-top:14px;display:grid;gap:14px}.story li{display:grid;grid-template-columns:64px minmax(0,1fr);gap:2px 14px}.story time{color:var(--ink3);font-size:12px;padding-top:1px}.story code{color:var(--ink);overflow-wrap:anywhere}.story p{color:var(--ink2);grid-column:2;margin:0}.story p.bad{color:var(--open-ink)}
 @media (max-width:760px){.story li{grid-template-columns:minmax(0,1fr)}.story p{grid-column:1}}
 `;
-const SCRIPT = `(${enhancePage.toString()})();`;
+const SCRIPT = `const root = document.documentElement;
+root.classList.add('js');
+const toggleTheme = () => {
+  const theme = root.dataset.theme ?? (matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
+  root.dataset.theme = theme === 'dark' ? 'light' : 'dark';
+};
+document.querySelector('[data-do=theme]').onclick = toggleTheme;
+onkeydown = (event) => {
+  if (event.key === 't' && !event.ctrlKey && !event.metaKey && !event.altKey) toggleTheme();
+};
+onbeforeprint = () => document.querySelectorAll('details').forEach((each) => (each.open = true));`;
 const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 const ALL_STYLE = STYLE + MESH_STYLE;
 

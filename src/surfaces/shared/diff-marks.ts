@@ -1,6 +1,6 @@
 /** Turns a change's evidence into marks for its diff: the lines that no test ran, and the faults that no test noticed. */
 import type { work } from '../../core/contracts/index.ts';
-import { assessedEvidence } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
 
 /** Each kind has a symbol, so that colour is never the only cue. A line with several marks shows the first kind's symbol. */
 export const MARK_KINDS = {
@@ -24,6 +24,11 @@ export interface LineMark {
   readonly notes: readonly string[];
 }
 
+/** The commit to show for an attempt. For the chosen one, it is what lands, with the reproduction and derived files. */
+export function shownCommit(task: work.TaskRecord, attempt: work.AttemptRecord): string | null {
+  return attempt.outcome === task.state ? (taskContent(task)?.commit ?? attempt.change) : attempt.change;
+}
+
 export function diffMarks(evidence: work.TestStrength | undefined): DiffMark[] {
   const { lines, hunks, mutants } = evidence ?? {};
   return [
@@ -36,8 +41,9 @@ export function diffMarks(evidence: work.TestStrength | undefined): DiffMark[] {
 }
 
 /**
- * The marks for the diff of an attempt's own commit. A task's evidence may have been measured after the change was applied on top
- * of other tasks' changes. Its line numbers then do not fit the files that those changed too, which are returned as `unmarked`.
+ * The marks for the diff that `shownCommit` names. A task's evidence may have been measured on another base than that commit has,
+ * before or after other tasks' changes. Its line numbers then do not fit the files that those changed too, which are returned as
+ * `unmarked`.
  */
 export function attemptMarks(
   tasks: readonly work.TaskRecord[],
@@ -45,7 +51,9 @@ export function attemptMarks(
   attempt: work.AttemptRecord,
 ): { readonly marks: DiffMark[]; readonly unmarked: string[] } {
   const own = assessedEvidence(attempt);
-  if (own !== undefined || attempt.outcome !== task.state) return { marks: diffMarks(own), unmarked: [] };
+  const isOwnCommit = shownCommit(task, attempt) === attempt.change;
+  if (attempt.outcome !== task.state || (own !== undefined && isOwnCommit)) return { marks: diffMarks(own), unmarked: [] };
+  if (own === undefined && !isOwnCommit) return { marks: diffMarks(task.evidence), unmarked: [] };
   const since = Math.min(...task.attempts.filter(({ base }) => base === attempt.base).map(({ startedAt }) => startedAt));
   const landedMeanwhile = tasks
     .flatMap((other) => (other === task ? [] : other.attempts))

@@ -1,13 +1,21 @@
-/** Finds the tasks that await review, from the arguments of `skein review`, `approve` and `reject`. */
+/** Finds the tasks that the arguments of `skein review`, `approve`, `reject`, `land` and `pr` name. */
 import type { Fleet } from '../../operations/repo/index.ts';
-import { chosenRunForTask, newestRunWithTask, runNumber } from '../../operations/run-names.ts';
+import { chosenRun, chosenRunForTask, newestRunWithTask, runNumber, type TaskSearch } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
+import { dismissedTasks, newestTasks } from '../../features/run/delivery/dismissals.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { usage } from './flags.ts';
 import { stateText } from './summary-text.ts';
 import { hint } from './nearest.ts';
+
+export interface NamedTasks {
+  readonly run: string;
+  readonly view: RunView;
+  readonly ids: readonly string[];
+  readonly isRunNamed: boolean;
+}
 
 export interface HeldTasks {
   readonly run: string;
@@ -20,29 +28,52 @@ export interface HeldTasks {
 
 /**
  * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists,
- * and a task has that id. The default is the newest run that has the first task.
+ * and a task has that id. Without a run, the first task is searched for. Without either, the run is the newest.
  */
-export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
+export async function namedTasks(runs: Fleet, words: readonly string[], search: TaskSearch): Promise<Outcome<NamedTasks>> {
   const first = runNumber(words[0] ?? '');
-  const isRun =
+  const isRunNamed =
     first.ok &&
     (words.length > 1 ||
       (await runs.list()).some((row) => row.run === first.value) ||
       (await newestRunWithTask(runs, words[0]!)) === null);
-  const run = await chosenRunForTask(runs, isRun ? words[0] : undefined, words[0]);
+  const run = await (isRunNamed ? chosenRun(runs, words[0]) : chosenRunForTask(runs, undefined, words[0], search));
   if (!run.ok) return run;
   const read = await runs.read(run.value);
   if (!read.ok) return read;
   const { view } = read.value;
-  const ids = [...new Set(words.slice(isRun ? 1 : 0))];
+  const ids = [...new Set(words.slice(isRunNamed ? 1 : 0))];
   const all = view.tasks.map(({ spec }) => spec.id);
   const unknown = ids.find((id) => !all.includes(id));
-  if (unknown !== undefined)
-    return usage(`run ${run.value} has no task ${unknown}${hint(unknown, all)}`, `skein review ${run.value}`);
-  const tasks = view.tasks.filter(({ spec, state }) => (ids.length === 0 ? state === 'held' : ids.includes(spec.id)));
+  if (unknown === undefined) return { ok: true, value: { run: run.value, view, ids, isRunNamed } };
+  const isElsewhere = !isRunNamed && (await newestRunWithTask(runs, unknown)) !== null;
+  if (isElsewhere) return usage(`the tasks ${ids[0]} and ${unknown} belong to different runs`, 'repeat the command for each');
+  return usage(
+    `run ${run.value} has no task ${unknown}${hint(unknown, all)}`,
+    isRunNamed ? `skein review ${run.value}` : 'skein review',
+  );
+}
+
+/** The records of the named tasks. A held follow-up stands for the task that it continues. */
+export function namedRecords({ view, ids }: NamedTasks): work.TaskRecord[] {
+  const newest = newestTasks(view.tasks);
+  const wanted = new Set(ids.map((id) => (newest.get(id)?.state === 'held' ? newest.get(id)!.spec.id : id)));
+  return view.tasks.filter(({ spec }) => wanted.has(spec.id));
+}
+
+export async function heldRecords({ repository }: Fleet, view: RunView): Promise<work.TaskRecord[]> {
+  const dismissed = await dismissedTasks(repository, view);
+  return view.tasks.filter(({ spec, state }) => state === 'held' && !dismissed.has(spec.id));
+}
+
+export async function heldTasks(runs: Fleet, words: readonly string[], ask?: TaskSearch['ask']): Promise<Outcome<HeldTasks>> {
+  const found = await namedTasks(runs, words, { kinds: ['change'], ...(ask && { ask }) });
+  if (!found.ok) return found;
+  const { run, view, ids } = found.value;
+  const tasks = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found.value);
   const other = tasks.find(({ state }) => state !== 'held');
-  if (other === undefined) return { ok: true, value: { run: run.value, view, tasks, named: ids.length > 0 } };
-  const what = `task ${other.spec.id} does not need review: it is ${stateText(other)}`;
-  const details = [`to tell its agent something: skein reply ${run.value} ${shellWord(other.spec.id)} -m TEXT`];
-  return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run.value}` } };
+  if (other === undefined) return { ok: true, value: { run, view, tasks, named: ids.length > 0 } };
+  const what = `task ${other.spec.id} does not need review: it is ${other.state === 'landed' ? 'finished' : stateText(other)}`;
+  const details = [`to tell its agent something: skein reply ${run} ${shellWord(other.spec.id)} -m TEXT`];
+  return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run}` } };
 }

@@ -129,16 +129,17 @@ export {
   outcomeText,
   stopReasonText,
   checkStatusText,
+  stateWord,
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
-export { attemptMarks, type DiffMark, diffMarks, type LineMark, lineMark, markLegend } from './diff-marks.ts';
+export { attemptMarks, type DiffMark, diffMarks, type LineMark, lineMark, markLegend, shownCommit } from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
 export { attemptEvidenceLines, attemptLabel, fleetTaskLabel, type Labelled, taskLabel } from './task-evidence.ts';
 export { changeNotes } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
-export { heldTasks } from './held-tasks.ts';
+export { heldTasks, namedTasks } from './held-tasks.ts';
 export { awaitsPerson, concernsUser, stateText } from './summary-text.ts';
 export {
   explanationDocument,
@@ -154,3 +155,6 @@ export {
 export { flowDocument, runStatusDocument, statusDocument } from './status-document.ts';
 export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
 export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
+export { waitingLines } from './waiting-tasks.ts';
+export { readDiff } from './diff/diff.ts';
+export { diffPage } from './diff/diff-page.ts';

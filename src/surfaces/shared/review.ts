@@ -1,19 +1,26 @@
 /**
- * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy holds, and the held changes of a
- * run. Each comes with the commands that approve or reject it.
+ * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy holds, and the tasks of all
+ * runs that need a person. Each comes with the commands that deal with it.
  */
+import type { work } from '../../core/contracts/index.ts';
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { describeApproval } from '../../core/structures/data-summary.ts';
 import { pendingApprovals } from '../../features/flow/approval-store.ts';
 import { reproductionPatch } from '../../features/run/history/reproduction-patch.ts';
+import type { RunView } from '../../features/run/index.ts';
+import { taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
 import type { Deployment, StoredApprovals } from '../../operations/index.ts';
+import type { Fleet, WaitingTask } from '../../operations/repo/index.ts';
+import { listTasks } from '../../operations/repo/open.ts';
+import type { TaskSearch } from '../../operations/run-names.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
 import { attemptMarks } from './diff-marks.ts';
-import { heldTasks } from './held-tasks.ts';
+import { heldRecords, namedRecords, namedTasks } from './held-tasks.ts';
 import { iso, taskDocument } from './summary.ts';
 import { isHeldForReproduction } from './summary-text.ts';
+import { waitingDocuments } from './waiting-tasks.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
@@ -36,48 +43,79 @@ export async function waitingMessages(
  * Reads the messages and changes to review. `words` are either approval ids, or a run and its tasks. `flags` are appended to the
  * suggested commands for messages. In the result, `named` says whether `words` selected particular items.
  */
-export async function readReview(deployment: Deployment, words: readonly string[], flags: readonly string[]) {
+export async function readReview(
+  deployment: Deployment,
+  words: readonly string[],
+  flags: readonly string[],
+  ask?: TaskSearch['ask'],
+) {
   const waiting = await waitingMessages(deployment, words, true);
   const messages = waiting && listMessages(waiting, flags);
   const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
   // The result has only messages in three cases: the deployment is a cluster, the user asked for particular messages, or there is
   // a flow but no run.
   if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
-    return { run: null, tasks: [], held: [], marks: [], named: words.length > 0, messages };
-  const { run, named, view, tasks: records } = unwrap(await heldTasks(runs, words));
-  const tasks = records.map((task) => taskDocument(run, task));
-  const changes = tasks.map(({ attempts }) => attempts.at(-1)!.change!);
-  const { diffs } = await runs.evidence(run, changes);
-  const reproductions = await Promise.all(
-    tasks.map(async (task, i) => (isHeldForReproduction(task) ? reproductionPatch(runs.repository, run, records[i]!) : null)),
+    return { run: null, shown: [], inbox: [], unreadableRuns: [], named: words.length > 0, messages };
+  const found = unwrap(await namedTasks(runs, words, { ...(ask && { ask }) }));
+  const { run, view, ids } = found;
+  const records = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found);
+  const list = await listTasks(runs);
+  const isMeant = (one: WaitingTask): boolean =>
+    words.length === 0 || (one.run === run && (ids.length === 0 || ids.includes(one.task) || ids.includes(one.original)));
+  const inbox = waitingDocuments(list).filter((_, at) => isMeant(list.waiting[at]!));
+  // `skein land` takes a task's finished follow-ups too.
+  const withFollowUps = view.tasks.filter(
+    (task) =>
+      records.includes(task) ||
+      (task.state === 'landed' &&
+        task.merge === undefined &&
+        records.some(({ spec, state }) => state === 'landed' && spec.id === task.follows)),
   );
-  const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts, evidence }, i) => {
-    const [{ agent, files, filesTotal, said = '' }, change] = [attempts.at(-1)!, changes[i]!];
-    const commandArguments = `${run} ${shellWord(id)} --change ${change.slice(0, 12)}`;
-    const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
-    // `reasons` are why the change is held. `flagged` lists its new dependencies and network calls.
-    const reviewReasons = { reasons: needsReview, ...(flagged === undefined ? {} : { flagged }), verdicts };
-    return {
-      task: id,
-      title,
-      agent,
-      change,
-      ...reviewReasons,
-      files,
-      filesTotal,
-      said,
-      diff: diffs.get(change) ?? null,
-      ...(evidence === undefined ? {} : { evidence }),
-      ...(reproductions[i] == null ? {} : { reproduction: reproductions[i] }),
-      ...commands,
-    };
-  });
-  const marks = records.map((task) => attemptMarks(view.tasks, task, task.attempts.at(-1)!));
-  return { run, tasks, held, marks, named, messages };
+  const shown = await Promise.all(withFollowUps.map((record) => describeChange(runs, view, record)));
+  return { run, shown, inbox, unreadableRuns: list.unreadable, named: ids.length > 0, messages };
 }
 
-export function reviewDocument({ run, held, messages }: Review): object {
-  return { schema: 'skein.review.v1', run, held, ...messages };
+/** `document` has the diff of the commit that would land or, if the task has none, that of its last change. */
+async function describeChange(runs: Fleet, view: RunView, record: work.TaskRecord) {
+  const { run } = view.run.spec;
+  const task = taskDocument(run, record);
+  const { id, title, needsReview = [], flagged, verdicts, evidence } = task;
+  const attempt = record.attempts.findLast(({ change }) => change !== null);
+  const content = taskContent(record);
+  const commit = content?.commit ?? attempt?.change ?? null;
+  const { diffs } = await runs.evidence(run, commit === null ? [] : [commit]);
+  const reproduction = isHeldForReproduction(task) ? await reproductionPatch(runs.repository, run, record) : null;
+  const { agent = '', change = null, said = '' } = attempt ?? {};
+  const { files = [], filesTotal = 0 } = content ?? attempt ?? {};
+  const commandArguments = `${run} ${shellWord(id)} --change ${change?.slice(0, 12)}`;
+  const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
+  const document = {
+    task: id,
+    title,
+    agent,
+    change,
+    commit,
+    // `reasons` are why the change is held. `flagged` lists its new dependencies and network calls.
+    reasons: needsReview,
+    ...(flagged === undefined ? {} : { flagged }),
+    verdicts,
+    files,
+    filesTotal,
+    said,
+    diff: diffs.get(commit ?? '') ?? null,
+    ...(evidence === undefined ? {} : { evidence }),
+    ...(reproduction === null ? {} : { reproduction }),
+  };
+  const marks = attempt === undefined ? { marks: [], unmarked: [] } : attemptMarks(view.tasks, record, attempt);
+  return { task, document, commands: record.state === 'held' ? commands : null, ...marks };
+}
+
+/** `held` has the held changes of the one run, `changes` its other named tasks, and `inbox` what waits in the runs that were asked for. */
+export function reviewDocument({ run, shown, inbox, unreadableRuns, messages }: Review): object {
+  const held = shown.flatMap(({ document, commands }) => (commands === null ? [] : { ...document, ...commands }));
+  const changes = shown.flatMap(({ document, commands }) => (commands === null ? document : []));
+  const further = { ...(changes.length > 0 && { changes }), ...(unreadableRuns.length > 0 && { unreadableRuns }) };
+  return { schema: 'skein.review.v1', run, held, ...(run !== null && { inbox }), ...further, ...messages };
 }
 
 function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {

@@ -148,7 +148,7 @@ const Task = Type.Object(
     goal: described('The goal that found the task; null if the user gave it.', orNull(Text)),
     rivals: Type.Array(Text),
     state: described(
-      '`landed` is done, `held` needs review, `needs-input` waits for a reply, `open` has no attempts left, and `blocked` depends on a task that did not land.',
+      "`landed` is finished: it is ready on the run's branch, and `skein land` brings it to yours. `ready` waits for an agent, `held` needs review, `needs-input` waits for a reply, `open` has no attempts left, and `blocked` depends on a task that is not finished.",
       Type.Enum([
         'waiting',
         'ready',
@@ -175,6 +175,26 @@ const Task = Type.Object(
     conflicts: Count,
     attempts: described('Oldest first, except that a chosen attempt comes last.', Type.Array(Attempt)),
     verdicts: Type.Array(Verdict),
+    content: described(
+      'For a landed or held task: its commit, with the reproduction and derived files. `files` has the first 50.',
+      Type.Optional(
+        Type.Object(
+          {
+            commit: Text,
+            files: Type.Array(
+              Type.Object(
+                { ...Attempt.properties.files.items.properties, isReproduction: Type.Optional(Type.Literal(true)) },
+                closed,
+              ),
+            ),
+            filesTotal: Count,
+            added: Count,
+            removed: Count,
+          },
+          closed,
+        ),
+      ),
+    ),
     checkedAs: described(
       'For a landed task: the commit that the verdicts refer to. It is a later commit if the task landed in a batch.',
       Type.Optional(Text),
@@ -312,12 +332,16 @@ const Skipped = described(
           id: Text,
           title: Text,
           reason: described(
-            '`landed` if it is on the base branch, and otherwise the state of its pull request.',
-            Type.Enum(['landed', 'pull-request-open', 'pull-request-merged', 'pull-request-unknown']),
+            "`landed` if it is on the base branch, `ready` if it is only on an earlier run's branch, and otherwise the state of its pull request.",
+            Type.Enum(['landed', 'pull-request-open', 'pull-request-merged', 'pull-request-unknown', 'ready']),
           ),
           commit: described('The commit that has its change.', Text),
           branch: described('The branch with that commit, unless the task has landed.', Type.Optional(Text)),
           pullRequest: described("The pull request's URL, if this clone opened it.", Type.Optional(Text)),
+          carried: described(
+            'Present if the run starts from its commits: the ids that they name, and the tasks that need them.',
+            Type.Optional(Type.Object({ tasks: Type.Array(Text), neededBy: Type.Array(Text) }, closed)),
+          ),
         },
         closed,
       ),

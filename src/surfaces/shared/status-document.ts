@@ -3,12 +3,15 @@
  * them, `attention` lists what needs an operator, and the state `stored` means that no process has the run or flow open.
  */
 import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operations/index.ts';
+import type { TaskList } from '../../operations/repo/index.ts';
+import { listTasks } from '../../operations/repo/open.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { type Activity, ActivityWatch } from './agent-activity.ts';
 import { type RunStatus, readRun } from './reading.ts';
 import { iso } from './summary.ts';
 import type { Surface } from './surface.ts';
+import { type WaitingDocument, waitingDocuments } from './waiting-tasks.ts';
 
 export async function statusDocument(status: Status, surface: Surface): Promise<object> {
   if (status.kind === 'postgres') {
@@ -17,11 +20,16 @@ export async function statusDocument(status: Status, surface: Surface): Promise<
     return { schema: 'skein.cluster-status.v1', fleet: flow.name, ...fields, halts: halts.map(withIsoTime), policy };
   }
   const { runs, run, hosts } = status;
-  if (run !== null) return runStatusDocument(status, unwrap(await readRun(runs, run, surface)));
+  if (run !== null) return runStatusDocument(status, unwrap(await readRun(runs, run, surface)), await listTasks(runs));
   return { schema: 'skein.home-status.v1', halts: hosts!.halts.map(withIsoTime), ...hostFields(hosts!) };
 }
 
-export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: RunStatus): { readonly agents: readonly Activity[] } {
+/** `inbox` has the tasks that need a person: those of all runs, or of the named one. */
+export function runStatusDocument(
+  { runs, hosts, isNamed }: DirectoryStatus,
+  read: RunStatus,
+  list: TaskList,
+): { readonly agents: readonly Activity[]; readonly inbox: readonly WaitingDocument[] } {
   const { reading, summary, halts } = read;
   const processes = reading.processes.map(({ task, pid, command, startedAt, memoryBytes }) => ({
     task,
@@ -33,7 +41,9 @@ export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: RunSta
   const disk = { usedBytes: reading.disk.usedBytes ?? 'unknown', freeBytes: reading.disk.freeBytes ?? 'unknown' };
   const head = { schema: 'skein.status.v1', state: reading.state, asOf: iso(reading.asOf), halts: halts.map(withIsoTime) };
   const document = { ...head, processes, agents: agentActivities(runs.repository, read), disk, summary };
-  return { ...document, ...(hosts && hostFields(hosts)) };
+  const inbox = waitingDocuments(list).filter(({ run }) => !isNamed || run === summary.run);
+  const unreadable = isNamed || list.unreadable.length === 0 ? {} : { unreadableRuns: list.unreadable };
+  return { ...document, inbox, ...unreadable, ...(hosts && hostFields(hosts)) };
 }
 
 /** The status of one fleet or flow. `letters` is the number of dead letters of each agent. */

@@ -1,4 +1,4 @@
-/** Phrases about a run summary that the terminal and the HTML report share. */
+/** Phrases about a run summary that the terminal and the console share. */
 import type { work } from '../../core/contracts/index.ts';
 import { labelText } from '../../core/protocol/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
@@ -19,13 +19,14 @@ const STOP_REASONS: Readonly<Record<string, string>> = {
   review: 'waiting for review',
   input: 'waiting for input',
   'baseline-failed': 'checks unusable',
-  'landing-refused': 'landing blocked',
+  'landing-refused': 'branch blocked',
 };
 const OUTCOMES: Readonly<Record<string, string>> = {
   reproduced: 'wrote the reproduction',
   'sent-back': 'sent back',
   candidate: 'waiting for other candidates',
   refused: 'rejected',
+  landed: 'accepted',
   held: 'needs review',
   nothing: 'no change',
   asked: 'needs input',
@@ -129,6 +130,10 @@ export function costText(cost: RunSummary['cost']): string {
 }
 
 const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
+  ready: 'queued',
+  queued: 'checking',
+  landing: 'committing',
+  landed: 'ready',
   held: 'needs review',
   'needs-input': 'needs input',
   open: 'not done',
@@ -136,11 +141,15 @@ const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
   vetting: 'evaluating',
 };
 
+export function stateWord(state: work.TaskState): string {
+  return STATE_LABELS[state] ?? state;
+}
+
 /** A task's state as people read it. */
 export function stateText(task: work.TaskRecord): string {
   const { state, reviewer = null, cancelledBy } = task;
   if (cancelledBy !== undefined) return state === 'failed' ? 'cancelled' : 'cancelling';
-  return evidenceStepText(task) || (state === 'vetting' && reviewer !== null ? 'reviewing' : (STATE_LABELS[state] ?? state));
+  return evidenceStepText(task) || (state === 'vetting' && reviewer !== null ? 'reviewing' : stateWord(state));
 }
 
 /** What the task is doing to get evidence, or '' if it is doing something else. */

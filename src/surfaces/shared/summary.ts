@@ -14,7 +14,7 @@ import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import type { RunCost } from '../../features/run/index.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
-import { assessedEvidence } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
@@ -149,7 +149,7 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
     return {
       code: 1,
-      why: `${withDetail(run, 'nothing more could land')}; resolve that, then run skein resume ${run.spec.run}`,
+      why: `${withDetail(run, 'nothing more could be committed')}; resolve that, then run skein resume ${run.spec.run}`,
     };
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
   const asking = tasks.filter(({ state }) => state === 'needs-input');
@@ -185,8 +185,12 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   const skipped = run.spec.skipped?.length ?? 0;
   if (tasks.some((task) => task.spec.given))
     return { code: 0, why: skipped === 0 ? 'all tasks landed' : `all remaining tasks landed; ${skipped} skipped` };
+  const isAnyReady = run.spec.skipped?.some(({ reason }) => reason === 'ready') === true;
   if (tasks.length === 0 && skipped > 0)
-    return { code: 0, why: 'nothing to do: every task was skipped, because it has already landed or is in a pull request' };
+    return {
+      code: 0,
+      why: `nothing to do: every task was skipped, because it ${isAnyReady ? 'is ready, ' : ''}has already landed or is in a pull request`,
+    };
   if (tasks.length > 0) {
     const landed = tasks.filter((task) => task.state === 'landed').length;
     const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;
@@ -479,6 +483,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
     })),
     verdicts: task.verdicts.map(verdictDocument),
     ...(task.state === 'landed' ? landingFields(task) : {}),
+    ...contentField(task),
     ...optionalEvidence(task.state === 'landed' || task.state === 'held' ? task.evidence : undefined),
     ...(said === '' ? {} : { lastMessage: said }),
     ...optionalList('needsReview', task.needsReview),
@@ -496,6 +501,11 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
     ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),
   };
+}
+
+function contentField(task: work.TaskRecord): Pick<RunSummary['tasks'][number], 'content'> {
+  const content = taskContent(task);
+  return content === null ? {} : { content: { ...content, files: [...content.files] } };
 }
 
 /** The fields that only a landed task has: whether and how it is verified, and who approved it. */

@@ -1,24 +1,16 @@
 /** The label of a change and its unchecked lines, from the same records as a run's summary. */
 import type { work } from '../../core/contracts/index.ts';
-import { assessedEvidence, evidenceLabel, evidenceLines, uncheckedLines } from '../../features/run/verdict/evidence-display.ts';
+import {
+  assessedEvidence,
+  evidenceLines,
+  type Labelled,
+  taskLabel,
+  uncheckedLines,
+} from '../../features/run/verdict/evidence-display.ts';
 
-export interface Labelled {
-  /** Null if there is no change that has passed the checks. */
-  readonly label: work.EvidenceLabel | null;
-  readonly unchecked: string[];
-}
+export { type Labelled, taskLabel };
 
-/** Only a landed or held task has a label. Without an evidence record, as in a run of 0.3.0, it is at most `verified`. */
-export function taskLabel({ state, evidence, verifiedBy = [], merge, verdicts }: work.TaskRecord): Labelled {
-  if (state !== 'landed' && state !== 'held') return { label: null, unchecked: [] };
-  const notRun = verdicts.filter(({ status }) => status === 'unavailable').map(({ check }) => `the check ${check} could not run`);
-  return {
-    label: evidence?.label ?? evidenceLabel(verifiedBy, undefined),
-    unchecked: [...notRun, ...(merge === undefined ? uncheckedLines(evidence) : [])],
-  };
-}
-
-/** The same for the task of a fleet, which is null while its ticket has not started. */
+/** The label of the task of a fleet, which is null while its ticket has not started. */
 export function fleetTaskLabel(
   task: { readonly label: Labelled['label']; readonly evidence: work.Evidence | undefined } | null,
 ): Labelled {

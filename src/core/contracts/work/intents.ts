@@ -63,7 +63,7 @@ export type Resume = Static<typeof Resume>;
 export const RunIntent: Contract<RunSpec> = builtInContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
-  minor: 2,
+  minor: 3,
 });
 /** Running work finishes and lands; nothing new starts. */
 export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.drain.v1', Control);
@@ -162,6 +162,11 @@ export type Delivery = Static<typeof Delivery>;
  * The run only records this.
  */
 export const DeliveryIntent: Contract<Delivery> = builtInContract('work.intent.delivery.v1', Delivery);
+
+const Dismissal = Type.Object({ run: Name, by: Name, task: Name, mark: Type.String({ maxLength: 300 }) }, closed);
+export type Dismissal = Static<typeof Dismissal>;
+/** A person sets a task aside. `mark` says how far it had got. The run only records this. */
+export const DismissalIntent: Contract<Dismissal> = builtInContract('work.intent.dismissal.v1', Dismissal);
 
 const OutwardAction = Type.Union([
   Type.Object({ sent: Type.Literal('push'), remote: Type.String(), branch: Type.String(), commit: Sha }, closed),

@@ -9,6 +9,7 @@
 import type { BlobRef } from '../../ports/index.ts';
 import type { CrossTest, EvidenceRequest, Measurements, Reproduction, ReproductionResult } from './evidence.ts';
 import type { MergeStart } from './merges.ts';
+import type { FileChange } from './attempt-activities.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
@@ -120,6 +121,14 @@ export interface Regeneration {
 export interface AddedTests {
   readonly review: readonly ReviewReason[];
 }
+/** What a commit changes. `files` has the first 50, and the counts cover all. */
+export interface CommitContent {
+  readonly commit: string;
+  readonly files: readonly FileChange[];
+  readonly filesTotal: number;
+  readonly added: number;
+  readonly removed: number;
+}
 export type ComposeResult =
   | {
       readonly ok: true;
@@ -127,6 +136,7 @@ export type ComposeResult =
       readonly tree: string;
       readonly regeneration?: Regeneration;
       readonly addedTests?: AddedTests;
+      readonly content?: CommitContent;
     }
   /**
    * The change could not be applied. If `conflicts` lists no path, nothing remains of the change, for one of two reasons:

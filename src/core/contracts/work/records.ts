@@ -11,7 +11,15 @@ import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { CandidateComparison, Evidence, EvidenceLabel, NoReproduction, Reproduction } from './evidence.ts';
 import type { ProbeResult } from './goal-protocol.ts';
-import type { AddedTests, AssessResult, BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
+import type {
+  AddedTests,
+  AssessResult,
+  BaselineResult,
+  CheckResult,
+  CommitContent,
+  Regeneration,
+  UnusableCheck,
+} from './landing-activities.ts';
 import type { MergeRequest, MergeStart } from './merges.ts';
 import type { DecisionRecord, LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
@@ -336,6 +344,7 @@ export interface LandingEntry {
   readonly early?: boolean;
   readonly regeneration?: Regeneration;
   readonly addedTests?: AddedTests;
+  readonly content?: CommitContent;
   /** The results of the entry's checks, other than `violations`. */
   readonly found?: Pick<
     CheckResult,
@@ -403,6 +412,8 @@ export interface TaskRecord {
   readonly comparison?: CandidateComparison;
   /** The landed commit on the run's branch. */
   readonly commit: string | null;
+  /** For a landed or held task, the commit that was checked, with its reproduction and derived files. Absent for a merge. */
+  readonly content?: CommitContent;
   /** What `commit` changed. Written once, when it lands. */
   readonly landedChange?: LandedChange;
   readonly verdicts: readonly VerdictSummary[];

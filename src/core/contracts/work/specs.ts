@@ -82,18 +82,24 @@ export const SkippedTask = Type.Object(
   {
     id: Name,
     title: Type.String({ minLength: 1, maxLength: 500 }),
-    /** `landed` if it is on the base branch. Otherwise the state of its pull request, which is `unknown` if it cannot be read. */
+    /**
+     * `landed` if it is on the base branch, and `ready` if it is only on the branch of an earlier run. Otherwise the state of its
+     * pull request, which is `unknown` if it cannot be read.
+     */
     reason: Type.Union([
       Type.Literal('landed'),
       Type.Literal('pull-request-open'),
       Type.Literal('pull-request-merged'),
       Type.Literal('pull-request-unknown'),
+      Type.Literal('ready'),
     ]),
     /** The commit that has its change. */
     commit: Sha,
     /** Unless it has landed: the branch that has that commit, and the pull request's URL if this clone opened it. */
     branch: Type.Optional(Type.String()),
     pullRequest: Type.Optional(Type.String()),
+    /** Set if the run starts from its commits: the task ids in their trailers, and the run's tasks that need them. */
+    carried: Type.Optional(Type.Object({ tasks: Type.Array(Name), neededBy: Type.Array(Name) }, closed)),
   },
   closed,
 );
@@ -377,6 +383,8 @@ export const RunSpec = Type.Object(
     repository: Type.String({ minLength: 1, maxLength: 4096 }),
     base: Sha,
     baseTree: Sha,
+    /** The user's own commit, if `base` adds the commits of ready tasks to it. */
+    userBase: Type.Optional(Sha),
     branch: Type.String({ pattern: '^refs/heads/skein/[1-9][0-9]{0,8}$' }),
     tasks: Type.Array(TaskSpec, { maxItems: 10_000 }),
     skipped: Type.Optional(Type.Array(SkippedTask)),

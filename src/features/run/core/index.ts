@@ -146,3 +146,13 @@ export { RECHECKED_TRAILER } from '../delivery/core/commit-message.ts';
 export { correctionConcerns, type TestFile } from '../verdict/core/corrections.ts';
 export { namesOfTest, requirementResults, type TestOutcomes } from '../verdict/core/requirements.ts';
 export { allowedKinds } from '../verdict/core/review.ts';
+export { FILES_IN_RECORD } from './actor/bounds.ts';
+export {
+  addedTests,
+  fileListText,
+  taskContent,
+  taskLabel,
+  type Labelled,
+  type TaskContent,
+} from '../verdict/core/task-content.ts';
+export { listedRequirements } from '../verdict/core/evidence-text.ts';

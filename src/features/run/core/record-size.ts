@@ -70,9 +70,14 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
       violations: shortenViolations(attempt.violations, 5, 500),
       ...(attempt.assessment === undefined ? {} : { assessment: briefAssessment(attempt.assessment) }),
     })),
-    landing: landing && { ...landing, violations: shortenViolations(landing.violations, 5, 500) },
+    ...withoutFileList(task),
+    landing: landing && { ...landing, ...withoutFileList(landing), violations: shortenViolations(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
   };
+}
+
+function withoutFileList({ content }: Pick<work.TaskRecord, 'content'>): Pick<work.TaskRecord, 'content'> {
+  return content === undefined ? {} : { content: { ...content, files: [] } };
 }
 
 type Assessment = NonNullable<work.AttemptRecord['assessment']>;

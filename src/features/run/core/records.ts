@@ -188,3 +188,9 @@ export function taskOrderProblem(tasks: readonly work.TaskSpec[]): string | null
 export function getId({ id }: { readonly id: string }): string {
   return id;
 }
+
+/** Returns the task with the content of the commit that it has in the landing queue, in place of that of an earlier change. */
+export function withQueuedContent({ content: _earlier, ...task }: work.TaskRecord): work.TaskRecord {
+  const { content } = task.landing!;
+  return content === undefined ? task : { ...task, content };
+}

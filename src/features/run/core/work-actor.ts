@@ -68,6 +68,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     work.DeliveryIntent,
     work.ReplyIntent,
     work.OutwardIntent,
+    work.DismissalIntent,
   ];
   readonly #state: RunState = new RunState();
   readonly #stopping: Stopping = new Stopping(this.#state);
@@ -152,6 +153,8 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         return this.#sessions.onDelivery(envelope.data as work.Delivery);
       case work.OutwardIntent.type:
         return this.#sessions.onOutward(envelope.data as work.Outward);
+      case work.DismissalIntent.type:
+        return this.#sessions.onDismissal(envelope.data as work.Dismissal);
       case work.ReplyIntent.type:
         return this.#replies.receive(envelope.data as work.Reply);
       case work.ResumeIntent.type: {

@@ -39,12 +39,19 @@ export interface Delivered {
   pullRequestOf(task: string, follows: string | undefined): string | null;
 }
 
-/** The cached state of one run. `entries` is how many ledger entries have been read, and `pushed` the last pushed commit. */
-interface CachedRun {
+/** What a run's ledger says about its deliveries. `entries` is how many entries have been read, and `pushed` the last pushed commit. */
+interface LedgerFacts {
   entries: number;
   /** Pull request URLs by branch. */
   readonly urls: Map<string, string>;
+  /** By task, the mark of its last dismissal. */
+  readonly dismissals: Map<string, string>;
   pushed: string | null;
+}
+
+const ledgers = new Map<string, LedgerFacts>();
+
+interface CachedRun {
   /** Cached results, each valid as long as its `key` is unchanged. */
   pushedTasks?: { readonly key: string; readonly found: Promise<Set<string>> };
   places?: { readonly key: string; readonly found: Promise<Map<string, TaskPlace>> };
@@ -87,13 +94,12 @@ export class Deliveries {
     readonly commits?: RunCommits | undefined;
   }): Promise<Delivered> {
     if (landed === 0) return { places: new Map(), landing: null, pullRequests: [], pullRequestOf: () => null };
-    const cached: CachedRun = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
+    const cached: CachedRun = this.#runs.get(`${run} ${startedAt}`) ?? {};
     this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
-    // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
-    await readLedger(this.#repository, run, cached).catch(() => {});
-    const key = `${landed} ${cached.pushed}`;
-    if (cached.pushedTasks?.key !== key) cached.pushedTasks = { key, found: this.#readPushed(run, cached.pushed) };
+    const ledger = await readRunLedger(this.#repository, run, Date.parse(startedAt ?? ''));
+    const key = `${landed} ${ledger.pushed}`;
+    if (cached.pushedTasks?.key !== key) cached.pushedTasks = { key, found: this.#readPushed(run, ledger.pushed) };
     const pushed = await cached.pushedTasks.found.catch(() => {
       delete cached.pushedTasks;
       return new Set<string>();
@@ -103,10 +109,10 @@ export class Deliveries {
     return {
       places,
       landing: delivered[0] === undefined ? null : { branch: delivered[0][1].branch, tasks: new Set(new Map(delivered).keys()) },
-      pullRequests: [...cached.urls.values()],
+      pullRequests: [...ledger.urls.values()],
       pullRequestOf: (task, follows) =>
-        cached.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
-        (pushed.has(task) ? cached.urls.get(`skein/${run}`) : null) ??
+        ledger.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
+        (pushed.has(task) ? ledger.urls.get(`skein/${run}`) : null) ??
         null,
     };
   }
@@ -175,24 +181,40 @@ export class Deliveries {
 
 /** Returns the URL of the latest pull request for the whole run that was published through `remote`, from the run's ledger. */
 export async function findRunPullRequest(repository: string, run: string, remote: string): Promise<string | undefined> {
-  const cached: CachedRun = { entries: 0, urls: new Map(), pushed: null };
-  await readLedger(repository, run, cached, remote);
-  return cached.urls.get(`skein/${run}`);
+  const facts = noFacts();
+  await readLedger(repository, run, facts, remote);
+  return facts.urls.get(`skein/${run}`);
 }
 
-/** Reads the run's new ledger entries, and records their pushes and pull requests in `cached`: all, or those of one remote. */
-async function readLedger(repository: string, run: string, cached: CachedRun, only?: string): Promise<void> {
+/** Reads only the entries that this process has not seen. `startedAt` tells the run from an earlier one with the same number. */
+export async function readRunLedger(repository: string, run: string, startedAt: number): Promise<Readonly<LedgerFacts>> {
+  const key = `${repository} ${run} ${startedAt}`;
+  const facts = ledgers.get(key) ?? noFacts();
+  ledgers.set(key, facts);
+  if (ledgers.size > RUNS_KEPT) ledgers.delete(ledgers.keys().next().value!);
+  // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
+  await readLedger(repository, run, facts).catch(() => {});
+  return facts;
+}
+
+function noFacts(): LedgerFacts {
+  return { entries: 0, urls: new Map(), dismissals: new Map(), pushed: null };
+}
+
+/** Reads the run's new ledger entries, and adds them to `cached`: all pull requests, or `only` those of one remote. */
+async function readLedger(repository: string, run: string, cached: LedgerFacts, only?: string): Promise<void> {
   // A pull request's entry does not name the remote, but it follows the push of its branch.
   let lastRemote = only;
   for (;;) {
     const { length, entries } = readEntryRange(repositoryPlaces(repository).store(run), cached.entries, ENTRIES_PER_READ);
     for (const { body } of entries) {
       const text = Buffer.from(body ?? []).toString();
-      if (!text.includes('"sent":')) continue;
-      const { sent, branch, url, commit, remote } = JSON.parse(text) as Record<
-        'sent' | 'branch' | 'url' | 'commit' | 'remote',
+      if (!text.includes('"sent":') && !text.includes('"dismissed":')) continue;
+      const { sent, branch, url, commit, remote, task, dismissed } = JSON.parse(text) as Record<
+        'sent' | 'branch' | 'url' | 'commit' | 'remote' | 'task' | 'dismissed',
         string
       >;
+      if (typeof dismissed === 'string') cached.dismissals.set(task, dismissed);
       if (sent === 'pull-request' && (only === undefined || only === lastRemote)) cached.urls.set(branch, url);
       if (sent === 'push' && branch === `skein/${run}`) [cached.pushed, lastRemote] = [commit, remote];
     }

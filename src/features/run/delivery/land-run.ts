@@ -23,6 +23,8 @@ import { RECHECKED_TRAILER, verdictText } from './core/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
+import { installHints } from './install-hint.ts';
+import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 import { tasksWithSurvivingLabel } from './surviving-labels.ts';
@@ -63,13 +65,16 @@ export async function landRun(
   const halted = await halts.refusal(scopes);
   if (halted !== null) return { ok: false, problem: halted };
   if (view.run.landed === 0)
-    return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
+    return refuse('refused', `run ${run} has no ready changes to put on your branch`, [], `skein runs open ${run}`);
   const rebase = regeneratingRebase(site, view);
+  const selected = await catchProblem(async () => (tasks.length === 0 ? await undismissedTasks(repository, view) : tasks));
+  if (!selected.ok) return selected;
+  const chosen = selected.value;
   // A task may have follow-ups that merged newer commits. If the task is named, they must land with it.
   const merges = view.tasks.filter(
-    ({ merge, state, follows }) => merge !== undefined && state === 'landed' && tasks.includes(follows!),
+    ({ merge, state, follows }) => merge !== undefined && state === 'landed' && chosen?.includes(follows!) === true,
   );
-  const named = tasks.length === 0 ? undefined : [...tasks, ...merges.map(({ spec }) => spec.id)];
+  const named = chosen === null ? undefined : [...carriedTasks(view, chosen), ...chosen, ...merges.map(({ spec }) => spec.id)];
   const plan = await planLand(io, repository, run, named, rebase);
   if (!plan.ok) {
     const { merge, message, paths } = plan;
@@ -145,7 +150,8 @@ export async function landRun(
   const how = LANDING_METHODS[final.kind];
   const uncommittedNotes =
     plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
-  const notes = [...final.notes, ...skippedNotes, ...uncommittedNotes];
+  const hints = await installHints(io, repository, plan.from, final.to);
+  const notes = [...final.notes, ...skippedNotes, ...uncommittedNotes, ...hints];
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
 }
 

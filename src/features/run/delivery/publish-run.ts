@@ -11,6 +11,7 @@ import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassw
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
+import { undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
@@ -24,6 +25,8 @@ export function publishRun(
   return catchProblem(async () => {
     const { run } = view.run.spec;
     const [branch, retryCommand] = [`skein/${run}`, formatRetryCommand([run], options)];
+    if ((await undismissedTasks(site.repository, view)) !== null)
+      throw failure('refused', `${branch} also has the commits of dismissed tasks`, `skein pr ${run} --each, or name the tasks`);
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';

@@ -31,6 +31,7 @@ import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
+import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { TaskPullRequests } from './task-pull-requests.ts';
 
 /** The pull requests that together contain a task's work. Tasks that depend on it are stacked on these. */
@@ -53,7 +54,7 @@ export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonl
     const task = tasks.find((one) => one.spec.id === id);
     const next = `skein status ${spec.run}`;
     if (task === undefined) throw failure('usage', `run ${spec.run} has no task ${id}${hint(id, landed)}`, next);
-    if (!landed.includes(task.follows ?? id)) throw failure('refused', `task ${id} of run ${spec.run} has not landed`, next);
+    if (!landed.includes(task.follows ?? id)) throw failure('refused', `task ${id} of run ${spec.run} is not ready`, next);
     return task.follows ?? id;
   });
   return named.length === 0 ? landed : [...new Set(originals)];
@@ -68,7 +69,7 @@ export function publishTasks(
 ): Promise<Outcome<readonly TaskPullRequest[]>> {
   return catchProblem(async () => {
     const { run } = view.run.spec;
-    const tasks = tasksToPublish(view, named);
+    const tasks = tasksToPublish(view, named.length > 0 ? named : ((await undismissedTasks(site.repository, view)) ?? []));
     const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string')
@@ -158,6 +159,12 @@ class TaskPublisher {
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
       // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
+      const carried = carriedTasks(this.#view, [task]);
+      const absent = history.landings.find((one) => carried.includes(one.task) && !isMerged(one));
+      if (absent !== undefined) {
+        const what = `task ${task} needs ${absent.task} of an earlier run, which ${base.name} does not have`;
+        throw failure('refused', what, `merge that task first, or publish both together: skein pr ${run}`);
+      }
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
       // What people removed before they merged the pull request stays out, and does not hold up later work.

@@ -8,6 +8,7 @@ import { completionText, labelText } from '../../../core/protocol/completion.ts'
 import type { RunView } from '../types.ts';
 import { evidenceMarkdown, NOT_MEASURED } from '../verdict/core/evidence-text.ts';
 import { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
+import { fileListText, taskContent } from '../verdict/core/task-content.ts';
 import { defuseTrailers, IDENTITY_TRAILER } from './core/commit-message.ts';
 
 const VIOLATIONS_SHOWN = 3; // per attempt
@@ -57,11 +58,16 @@ export function pullRequestText(
   );
   const header = ['| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
   const notLanded = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${escapeMarkdown(spec.id)}`);
+  const carried = (run.spec.skipped ?? []).flatMap((one) =>
+    one.carried === undefined ? [] : `- ${escapeMarkdown(`${one.id}: ${one.title}`)} (${one.commit.slice(0, 9)})`,
+  );
   const body = [
     ...quotedSection('Description', originals, ({ spec }) =>
       spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`,
     ),
     ...section('What changed', landed.map(formatTaskRow), LIST_CHARS_MAX, header),
+    ...section('Files', listItems(landed, fileLines)),
+    ...section('Also included, from earlier runs', task === undefined ? carried : []),
     ...section('Evidence', landed.flatMap(formatEvidence), QUOTED_CHARS_MAX),
     ...quotedSection('Last messages of the agents', landed, (one) => landedAttempt(one)?.said ?? ''),
     ...section('Checks', checks.length === 0 ? ['- none ran'] : checks),
@@ -99,13 +105,18 @@ function landedAttempt({ attempts }: Task): work.AttemptRecord | undefined {
 
 function formatTaskRow(task: Task): string {
   const { spec, commit, verdicts, verifiedBy = [], newTests, evidence, accepted = [] } = task;
-  const { agent = '', files = [], filesTotal = 0, approval, automatic, editedBy } = landedAttempt(task) ?? {};
-  const [added, removed] = (['added', 'removed'] as const).map((key) => files.reduce((sum, file) => sum + file[key], 0));
+  const { agent = '', approval, automatic, editedBy } = landedAttempt(task) ?? {};
+  const { filesTotal = 0, added = 0, removed = 0 } = taskContent(task) ?? {};
   const kinds = accepted.length === 0 ? '' : ` (${[...new Set(accepted.map(({ kind }) => kind))].join(', ')})`;
   const review = approval !== undefined ? `; approved by ${approval.by}${kinds}` : kinds && `; allowed in advance${kinds}`;
   const result = `${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}${review}`;
   const name = spec.id === spec.title ? spec.id : `${spec.id}: ${spec.title}`;
   return `| ${escapeMarkdown(name)} | ${automatic === true ? 'none' : escapeMarkdown(editedBy ?? agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${escapeMarkdown(result)} |`;
+}
+
+function fileLines(task: Task): string[] {
+  const content = taskContent(task);
+  return content === null || content.filesTotal === 0 ? [] : [fileListText(content)];
 }
 
 function formatEvidence({ spec, evidence, merge }: Task): string[] {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
+import { editsOfAttempt } from './other-attempt.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
 import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';
@@ -43,6 +44,8 @@ export function replyToTask(
         `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
         'shorten it, or point to a file',
       );
+    if (options.attempt !== undefined && text !== '')
+      throw failure('usage', 'a reply has either a message or an attempt', 'pick the attempt first, and then send the message');
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
@@ -58,7 +61,8 @@ export function replyToTask(
         await edits?.markHandedIn();
         return { task: current, edited: edits !== null, resumed };
       }
-      edits = options.edits === false ? null : await collectEdits(site, view.run, current);
+      if (options.attempt !== undefined) edits = await editsOfAttempt(site, view, task, options.attempt);
+      else edits = options.edits === false ? null : await collectEdits(site, view.run, current);
       if (text === '' && edits === null)
         throw failure(
           'usage',

@@ -13,7 +13,7 @@ import { asUser } from './as-user.ts';
 const HOST_TIMEOUT_MS = 30_000;
 const NAME_MAX = 200;
 
-export type SignedCommand = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'outward' | 'reply';
+export type SignedCommand = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'dismissal' | 'outward' | 'reply';
 interface RunCommand {
   readonly run: string;
 }

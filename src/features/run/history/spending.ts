@@ -14,6 +14,7 @@ import { readCaller } from '../caller.ts';
 import { configuredModel, runningUsage, viewFromRecords, withRunningLanes } from '../projection.ts';
 import type { RunView } from '../types.ts';
 import { readRecords, storeVersion, writeExtract } from './reputation/archive.ts';
+import { runCache } from './run-cache.ts';
 
 export interface RunCharge {
   /** The same in a fork that has inherited the charge, and in the extract of a run that is being deleted. */
@@ -53,11 +54,14 @@ export async function readRunSpending(places: Places, from: number): Promise<Run
       const changes = ['', '-wal'].map((suffix) => statSync(store + suffix, { throwIfNoEntry: false }));
       if (!changes.some((file) => file !== undefined && file.size > 0 && file.mtimeMs >= from)) continue;
       const key = `${store} ${storeVersion(store)}`;
+      const stored = runCache<RunCharge[]>(places, run, 'charges', key);
       const read = (): RunCharge[] => {
         const view = readCaller(places, run) === null ? viewFromRecords(readStore(store).records) : null;
-        return view === null ? [] : runCharges(view);
+        const charges = view === null ? [] : runCharges(view);
+        if (view?.run.endedAt != null) stored.put(charges);
+        return charges;
       };
-      found.set(key, cache.get(key) ?? read());
+      found.set(key, cache.get(key) ?? stored.get() ?? read());
     } catch (error) {
       if (!(error instanceof EmptyStoreError) && existsSync(store)) unreadable.push(`run ${run}: ${errorMessage(error)}`);
     }

@@ -326,9 +326,9 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     } else if (kind === 'decision') {
       const { task, fence, agent } = body as { task: string; fence: number; agent: string };
       if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
-      // If an ended run is opened only to record a delivery or an external action, such as a push, no record changes. So restore
+      // If an ended run is opened only to record a delivery, a dismissal or an external action, such as a push, no record changes. So restore
       // the hash that `host.started` cleared.
-      if ((body['delivered'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
+      if ((body['delivered'] ?? body['dismissed'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
     } else if (body['forked'] !== undefined) {
       inherited = body;
       [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];

@@ -65,27 +65,28 @@ const FORMATS_WITHOUT_COST: readonly work.AgentSpec['usage'][] = [
  */
 export async function prepare(
   io: GitIo,
-  opened: Pick<OpenRepository, 'top' | 'head' | 'headTree' | 'branch' | 'notes'>,
+  checkedOut: Pick<OpenRepository, 'top' | 'head' | 'headTree' | 'branch' | 'notes'>,
   given: RunRequest,
   withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (agents) => agents,
 ): Promise<Outcome<Prepared>> {
   const { costDayMax = null } = given;
   const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
-  const runDirectories = await resolveRunDirectories(request, opened.top);
+  const runDirectories = await resolveRunDirectories(request, checkedOut.top);
   if (!runDirectories.ok) return runDirectories;
   const { directory } = runDirectories.value;
   const path = userPath(process.env);
   const evidence = await planEvidence(request, path);
   if (!evidence.ok) return evidence;
-  const tasks = await readRemainingTasks(io, opened, request, directory);
-  if (!tasks.ok) return tasks;
-  const { skipped } = tasks.value;
-  const hasTasks = tasks.value.list.length + skipped.length > 0;
   const agents = resolveAgents(withSenior(request), request, path);
-  if (!agents.ok) return agents;
   const reproducers = resolveAgents(evidence.value.reserved, request, path);
+  const userAgents = agents.ok && reproducers.ok ? [...agents.value, ...reproducers.value] : [];
+  const tasks = await readRemainingTasks(io, checkedOut, request, directory, { agents: userAgents, ...evidence.value.settings });
+  if (!tasks.ok) return tasks;
+  if (!agents.ok) return agents;
   if (!reproducers.ok) return reproducers;
-  const userAgents = [...agents.value, ...reproducers.value];
+  const { skipped, start } = tasks.value;
+  const opened = start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
+  const hasTasks = tasks.value.list.length + skipped.length > 0;
   const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
@@ -202,6 +203,7 @@ export async function prepare(
     repository: opened.top,
     base: opened.head,
     baseTree: opened.headTree,
+    ...(start === undefined ? {} : { userBase: checkedOut.head }),
     tasks: ordered,
     ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],

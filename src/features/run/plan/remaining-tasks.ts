@@ -1,6 +1,6 @@
 /**
- * Removes from a list the tasks that an earlier run has done: those on the base branch, and those in a pull request. It also
- * explains why a task runs again.
+ * Removes from a list the tasks that an earlier run has done: those on the base branch, those in a pull request, and
+ * those that are ready on a run's branch. It also explains why a task runs again.
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative, resolve } from 'node:path';
@@ -21,9 +21,12 @@ import { readTasks, type Tasks } from '../tasks/read-tasks.ts';
 import type { RunRequest } from '../types.ts';
 import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
 import type { OpenRepository } from '../workspace/io/repository/open.ts';
+import { type Carried, ReadyWork, type Setup } from './ready-work.ts';
 
 export interface RemainingTasks extends Tasks {
   readonly skipped: readonly work.SkippedTask[];
+  /** Set if the run starts from the commits of ready tasks. */
+  readonly start?: Pick<Carried, 'commit' | 'tree'>;
 }
 
 type Base = Pick<OpenRepository, 'top' | 'head' | 'branch'>;
@@ -41,6 +44,7 @@ export async function readRemainingTasks(
   base: Base,
   request: RunRequest,
   directory: string,
+  setup: Setup,
 ): Promise<Outcome<RemainingTasks>> {
   const origins = new Map<string, TaskOrigin>();
   const read = await readTasks({ ...request, onOrigin: (id, origin) => origins.set(id, origin) }, [], directory);
@@ -54,14 +58,28 @@ export async function readRemainingTasks(
   if (request.rerun === true || list.every(({ identity }) => identity === undefined))
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   try {
-    const { skipped, notes } = await findDone(io, base, request, list);
+    const ready = new ReadyWork(io, base.top, setup);
+    const done = await findDone(io, base, request, list, ready);
+    const carried = await carryPrerequisites(ready, base.head, list, done.skipped);
+    if (!carried.ok) return carried;
+    const { skipped, start } = carried.value;
+    const notes = [...done.notes, ...carried.value.notes];
     const remaining = withoutSkipped(
-      await withInherited(io, base, list, skipped, { list: listName(request, base.top), origins }),
+      await withInherited(io, { ...base, head: start?.commit ?? base.head }, list, skipped, {
+        list: listName(request, base.top),
+        origins,
+      }),
       skipped,
     );
     return {
       ok: true,
-      value: { ...read.value, list: remaining.list, skipped, notes: [...read.value.notes, ...notes, ...remaining.notes] },
+      value: {
+        ...read.value,
+        ...(start && { start }),
+        list: remaining.list,
+        skipped,
+        notes: [...read.value.notes, ...notes, ...remaining.notes],
+      },
     };
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
@@ -86,6 +104,7 @@ async function findDone(
   { top, head, branch }: Base,
   request: RunRequest,
   tasks: readonly work.TaskSpec[],
+  ready: ReadyWork,
 ): Promise<Pick<RemainingTasks, 'skipped' | 'notes'>> {
   const repository = await repositoryAt(io, top);
   const [log, matcher] = [new CommitLog(io, repository), new TaskMatcher(tasks, request.commitMessage)];
@@ -107,16 +126,21 @@ async function findDone(
     }
     const own = branches.filter((one) => one.tasks.has(id) && !history.predatesRevert(one, id));
     const proposal = await pullRequests.find(id, own);
-    const [unlanded, otherVersion] = [own.findLast(({ kind }) => kind === 'local'), history.edited.get(id) ?? edited.get(id)];
+    const local = own.filter(({ kind }) => kind === 'local');
+    const otherVersion = history.edited.get(id) ?? edited.get(id);
+    const reused = proposal === undefined && local.length > 0 ? await ready.reuse(id, local) : undefined;
     if (proposal !== undefined && proposal.state !== 'closed') {
       const { state, commit, url } = proposal;
       const where = { branch: proposal.branch, ...(url === undefined ? {} : { pullRequest: url }) };
       skipped.push({ id, title, reason: `pull-request-${state}`, commit, ...where });
       explain(`skipped, ${describeProposal(proposal, here)}`, id);
     } else if (proposal !== undefined) explain(`run again, because ${proposal.url} was closed`, id);
-    else if (unlanded !== undefined)
-      explain(`run again, because ${unlanded.name} has not landed (skein land ${unlanded.run})`, id);
-    else if (history.reverted.has(id)) explain('run again after a revert', id, history.reverted.get(id));
+    else if (typeof reused === 'string') explain(`run again, because ${reused}`, id);
+    else if (reused !== undefined) {
+      const { commit } = reused.tasks.get(id)!;
+      skipped.push({ id, title, reason: 'ready', commit, branch: reused.name });
+      explain(`skipped, ready on ${reused.name} (skein land ${reused.run})`, id, commit);
+    } else if (history.reverted.has(id)) explain('run again after a revert', id, history.reverted.get(id));
     else if (otherVersion !== undefined) explain('run again, because the task was edited after its commit', id, otherVersion);
     else if (history.moved.has(id))
       explain('run as new, although an equal task of another section or list has landed', id, history.moved.get(id));
@@ -134,6 +158,36 @@ async function findDone(
   return { skipped, notes: [...notes, ...history.notes] };
 }
 
+/** Builds the commit that has the ready tasks which the remaining ones need. */
+async function carryPrerequisites(
+  ready: ReadyWork,
+  head: string,
+  tasks: readonly work.TaskSpec[],
+  skipped: readonly work.SkippedTask[],
+): Promise<Outcome<Pick<RemainingTasks, 'skipped' | 'notes' | 'start'>>> {
+  const byId = new Map(tasks.map((task) => [task.id, task]));
+  const done = new Set(skipped.map(({ id }) => id));
+  const remaining = skipped.some(({ reason }) => reason === 'ready') ? tasks.filter(({ id }) => !done.has(id)) : [];
+  const needs = remaining.flatMap((task) => ready.prerequisites(task, byId).map((need) => ({ need, by: task.id })));
+  if (needs.length === 0) return { ok: true, value: { skipped, notes: [] } };
+  const dependants = Map.groupBy(needs, ({ need }) => need);
+  const carried = await ready.carry(head, new Set(dependants.keys()));
+  if (!carried.ok) return carried;
+  const { tasks: commits, ...start } = carried.value;
+  const withDependants = skipped.map((task) =>
+    commits.has(task.id)
+      ? { ...task, carried: { tasks: commits.get(task.id)!, neededBy: dependants.get(task.id)!.map(({ by }) => by) } }
+      : task,
+  );
+  const notes = [`the run starts from the ready commits that its tasks need: ${formatList([...dependants.keys()])}`];
+  return { ok: true, value: { skipped: withDependants, notes, ...(start.commit === head ? {} : { start }) } };
+}
+
+/** Whether the run starts with the code of a skipped task that others need. */
+function isPresent(reason: work.SkippedTask['reason'] | undefined): boolean {
+  return reason === 'landed' || reason === 'ready';
+}
+
 /** Gives the remaining tasks the decision records of the tasks that they need and that landed in earlier runs. */
 async function withInherited(
   io: GitIo,
@@ -148,7 +202,7 @@ async function withInherited(
       .filter(({ id }) => !reasons.has(id))
       .map((task) => [
         task.id,
-        [...task.needs.filter((id) => reasons.get(id) === 'landed'), ...(origins.get(task.id)?.doneNeeds ?? [])],
+        [...task.needs.filter((id) => isPresent(reasons.get(id))), ...(origins.get(task.id)?.doneNeeds ?? [])],
       ]),
   );
   const needed = new Set([...needs.values()].flat());
@@ -194,7 +248,7 @@ function withoutSkipped(tasks: readonly work.TaskSpec[], skipped: readonly work.
   const list = tasks.flatMap((task) => {
     if (done.has(task.id)) return [];
     const needs = task.needs.filter((need) => !done.has(need));
-    const absent = task.needs.flatMap((need) => done.get(need) ?? []).filter(({ reason }) => reason !== 'landed');
+    const absent = task.needs.flatMap((need) => done.get(need) ?? []).filter(({ reason }) => !isPresent(reason));
     if (absent.length === 0) return [{ ...task, needs }];
     lacking.push(`${task.id} (needs ${formatList(absent.map(({ id }) => id))})`);
     const text = `${task.text}\n\nThis task builds on work that is in a pull request, and not in this checkout: ${formatList(

@@ -9,9 +9,11 @@ export {
   type EvidenceDetail,
   evidenceLines,
   evidenceMarkdown,
+  listedRequirements,
   NOT_MEASURED,
   uncheckedLines,
 } from './core/evidence-text.ts';
+export { addedTests, fileListText, type Labelled, type TaskContent, taskContent, taskLabel } from './core/task-content.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';

@@ -166,7 +166,7 @@ function taskEvent(body: Body): LedgerEvent | null {
   const rules = refused.length === 0 ? '' : ` (${displayValue(refused.map((rule) => ruleName(String(rule))).join(', '))})`;
   return {
     kind: 'failure',
-    text: `Attempt ${fence} of ${displayValue(agent)} at task ${displayValue(task)} did not land${rules}.`,
+    text: `Attempt ${fence} of ${displayValue(agent)} at task ${displayValue(task)} did not pass${rules}.`,
     group: subject,
   };
 }

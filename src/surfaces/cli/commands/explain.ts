@@ -15,12 +15,14 @@ import { beside, clean, clock, type Style, wrap } from '../../shared/terminal.ts
 import { titleBeside } from '../../shared/titles.ts';
 import { operateOnHistory } from '../deployment.ts';
 import { type Passage, taskStory } from '../run/task-story.ts';
+import { withChosenRun } from '../run/chosen-task.ts';
 
 /** Kinds of lines that are derived rather than recorded, so that no ledger entry or journal is shown as their source. */
 const DERIVED_KINDS: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 const TIME_CELLS = 7;
 
-export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function explainCommand(given: Parsed, surface: Surface): Promise<Reply> {
+  const flags = await withChosenRun(given, surface);
   const [subject, named] = [flags.words.at(-1), flags.words.at(-2) ?? flags.text('run')];
   if (flags.words.length === 2 && flags.text('run') !== null)
     throw failure('usage', 'the run is given twice: as an argument and with --run', 'remove one of them');

@@ -10,7 +10,7 @@ import { clean, plural } from '../../shared/terminal.ts';
 
 /** The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature flag. */
 const IMPACT: readonly (readonly [EventKind, string])[] = [
-  ['completed', 'Messages handled and changes landed'],
+  ['completed', 'Messages handled and changes finished'],
   ['failure', 'Failures'],
   ['denial', 'Policy denials'],
   ['dead-letter', 'Dead letters'],

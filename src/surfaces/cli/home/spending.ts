@@ -33,7 +33,8 @@ export async function statusSpending(
 export function spendingLines({ total, days = [], agents, models, users, notes }: Spending, style: Style): string[] {
   const isSpent = ({ usd, tokens, unknownAttempts }: Spending['total']): boolean => usd + tokens + unknownAttempts > 0;
   const warnings = notes.map((note) => style.paint('alarm', `  ${clean(note)}`));
-  if (users === undefined && !isSpent(total) && notes.length === 0) return [];
+  // The summary needs a figure. Attempts that reported nothing are in the tables of `--spending`.
+  if (users === undefined && total.usd + total.tokens === 0 && notes.length === 0) return [];
   const period = days.length === 1 ? '' : `, ${formatAmount(total)} in ${plural(days.length, 'day')}`;
   const head = `${style.paint('strong', 'spending')}  ${formatAmount(days.at(-1)!)} today (UTC)${period}`;
   const tables = [

@@ -11,9 +11,9 @@ import { shardLines } from '../shards/text.ts';
 
 /**
  * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by the flow's name. `flows`
- * includes the fleets, and `fleets` has their names.
+ * includes the fleets, and `fleets` has their names. `hasWaitingTasks` means that something else needs attention.
  */
-export function hostsText(status: HostsStatus, style: Style): string[] {
+export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = false): string[] {
   const { attention, flows, fleets, health, hosts } = status;
   const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
   const shards = status.shards.filter(isStandalone);
@@ -24,7 +24,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
     rows.length === 0 ? [] : [style.paint('strong', title), ...table(style, rows, [0])];
   const findHost = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
   return [
-    attentionLines(attention, fleets, style),
+    hasWaitingTasks && attention.length === 0 ? [] : attentionLines(attention, fleets, style),
     flows.length === 0 ? [] : flowTable(flows, style, fleets),
     flows.length === 1 ? agentTable(flows[0]!, style) : [],
     connectorLines(status.vitals, style),
@@ -41,7 +41,9 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
       'other hosts',
       others.map((row) => hostCells(row.name, row)),
     ),
-  ].flatMap((lines, i) => (i === 0 || lines.length === 0 ? lines : ['', ...lines]));
+  ]
+    .filter((lines) => lines.length > 0)
+    .flatMap((lines, i) => (i === 0 ? lines : ['', ...lines]));
 }
 
 /** Lists what needs attention. Identical reports from several hosts of one fleet are shown once. */

@@ -1,11 +1,38 @@
-/** Resolves the arguments `[run] task` of `skein open` and `skein reply`. */
+/** Resolves the task that a command was given. If several runs have one that fits, a person at a terminal is asked. */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import { chosenRunForTask, runNumber } from '../../../operations/run-names.ts';
+import { chosenRunForTask, describeFit, runNumber, type TaskSearch } from '../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
 
+export function askWhichTask(surface: Surface): NonNullable<TaskSearch['ask']> {
+  return async (fitting) => {
+    if (!surface.stdout.isTTY) return null;
+    const choices = fitting.map((one, at) => `  ${at + 1}) ${clean(describeFit(one))}\n`).join('');
+    const answer = await surface.ask(`${choices}Which task do you mean? [1-${fitting.length}] `);
+    return fitting[Number(answer) - 1] ?? null;
+  };
+}
+
+/** For a command that only reads: puts the run that a person chooses before a lone task id. A script gets the newest run. */
+export async function withChosenRun(flags: Parsed, surface: Surface): Promise<Parsed> {
+  const [task, ...rest] = flags.words;
+  if (!surface.stdout.isTTY || task === undefined || rest.length > 0 || runNumber(task).ok) return flags;
+  const runs = (flags.text('home') ?? flags.text('run')) === null ? await surface.openFleet(surface.cwd) : null;
+  if (runs?.ok !== true) return flags;
+  let words = flags.words;
+  const ask: TaskSearch['ask'] = async (fitting) => {
+    const chosen = await askWhichTask(surface)(fitting);
+    if (chosen !== null) words = [chosen.run, task];
+    return chosen;
+  };
+  await chosenRunForTask(runs.value, undefined, task, { ask });
+  return { ...flags, words };
+}
+
+/** Resolves the arguments `[run] task` of `skein open` and `skein reply`. */
 export async function chosenTask(
   command: string,
   { words }: Parsed,
@@ -23,5 +50,9 @@ export async function chosenTask(
   // run.
   const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
   const runs = unwrap(await surface.openFleet(repository));
-  return { runs, run: unwrap(await chosenRunForTask(runs, words.at(-2) ?? checkoutRun, task)), task };
+  return {
+    runs,
+    run: unwrap(await chosenRunForTask(runs, words.at(-2) ?? checkoutRun, task, { ask: askWhichTask(surface) })),
+    task,
+  };
 }

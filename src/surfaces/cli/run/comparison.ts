@@ -144,7 +144,7 @@ function summarySentence(sides: Comparison['sides'], totals: readonly Figures[])
   const each = sides.map(({ label }, i) => {
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
     const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
-    const landedText = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
+    const landedText = `${label} finished ${landed} of ${plural(tasks, 'task')}`;
     // With more than two sides, time and cost are left to the table.
     return sides.length > 2
       ? `${landedText} and submitted ${plural(saidDone, 'change')}`
@@ -173,7 +173,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   const dim = (text: string): Cell => ({ text, tone: 'dim' });
   const head = [
     '',
-    'landed',
+    'finished',
     'rejected',
     'attempts',
     'submitted',
@@ -212,7 +212,15 @@ function taskCell(figure: Figures | null): Cell {
   const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
   if (attempts === 0 && workMs > 0) return { text: `reproduction, ${formatDuration(workMs)}`, tone: 'dim' };
   const what =
-    landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'rejected' : saidDone > 0 ? 'not landed' : 'no change';
+    landed > 0
+      ? 'finished'
+      : outscored > 0
+        ? 'outscored'
+        : refused > 0
+          ? 'rejected'
+          : saidDone > 0
+            ? 'not finished'
+            : 'no change';
   const price = cost === 'unknown' || cost === 0 ? '' : `, ${costAmount(cost, figure)}`;
   // A change that lost to a better one was not a failed try.
   const tries = attempts === 1 ? '' : outscored > 0 ? ` (${attempts} attempts)` : ` after ${attempts} attempts`;

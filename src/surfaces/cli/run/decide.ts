@@ -4,6 +4,8 @@
  * and leaves the messages to `decideMessages`. `Fleet` is the older name of the type `Runs`.
  */
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { listTasks } from '../../../operations/repo/open.ts';
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -13,6 +15,7 @@ import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { operate } from '../deployment.ts';
+import { askWhichTask } from './chosen-task.ts';
 import { heldLines, rememberedPart } from './report.ts';
 import { landedStatusText } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
@@ -21,7 +24,7 @@ import { summarise } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
-/** Exits with 0 once every rejection is recorded, or every approved change has landed. */
+/** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch. */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
@@ -29,7 +32,7 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
     if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0))
       return decideMessages(decision, messages!, flags, surface);
     const runs = await deployment.runs();
-    const held = await heldTasks(runs, flags.words);
+    const held = await heldTasks(runs, flags.words, askWhichTask(surface));
     // Without arguments, the held changes of the newest run take precedence over waiting messages. If there are runs but the
     // lookup failed, `decideChanges` reports that failure.
     const hasChanges = held.ok ? held.value.tasks.length > 0 : (await runs.list()).length > 0;
@@ -52,7 +55,16 @@ async function decideChanges(
   if (!held.ok) throw new ProblemError(held.problem);
   const { run, tasks, named } = held.value;
   const ids = tasks.map(({ spec }) => spec.id);
-  if (ids.length === 0) throw failure('refused', `run ${run} has no change that needs review`, `skein status ${run}`);
+  if (ids.length === 0) {
+    const elsewhere = (await listTasks(runs)).waiting.filter(({ kind }) => kind === 'change');
+    const commands = elsewhere.slice(0, 10).map((one) => `skein ${decision} ${one.run} ${shellWord(one.task)}`);
+    throw failure(
+      'refused',
+      `run ${run} has no change that needs review`,
+      commands.length === 0 ? `skein status ${run}` : 'skein review',
+      commands,
+    );
+  }
   if (ids.length > 1 && !named && !flags.on('all'))
     throw failure(
       'usage',
@@ -112,7 +124,7 @@ async function refreshSummary(runs: Fleet, view: RunView, surface: Surface): Pro
     interrupted: false,
   };
   const summary = summarise(view, context);
-  if (summary.endedAt !== null) await keepReport(runs, summary, view);
+  if (summary.endedAt !== null) await keepReport(runs, summary, view, surface);
   return summary;
 }
 
@@ -136,9 +148,12 @@ function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tas
   const id = style.paint('strong', clean(task.id));
   if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
   if (task.state === 'landed')
-    return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
+    return [`${id} is ready as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
   if (task.state === 'held')
     return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
-  if (task.state === 'queued') return [`${id} was approved, but the run stopped before it landed`];
-  return [`${id} was approved, but did not land on the current tip`, ...wrap(style, clean(taskDetailText(task.detail)), 2)];
+  if (task.state === 'queued') return [`${id} was approved, but the run stopped before it was committed`];
+  return [
+    `${id} was approved, but could not be committed on the current tip`,
+    ...wrap(style, clean(taskDetailText(task.detail)), 2),
+  ];
 }

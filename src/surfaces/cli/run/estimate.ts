@@ -94,7 +94,7 @@ export function estimateLines(rehearsal: RehearsalDocument, style: Style): strin
     ],
     ['attempts', `median ${attempts.p50}, p90 ${attempts.p90}`],
     [
-      'would land',
+      'would pass',
       `${wouldLand.p50} of ${plural(tasks, 'task')} (at least ${wouldLand.p10} in 90 % of runs); ${wouldLandInTime.p50} within the time limit`,
     ],
     [
@@ -111,7 +111,7 @@ export function estimateLines(rehearsal: RehearsalDocument, style: Style): strin
         `${percent(model.refusedShare)} are rejected by the checks, ${percent(model.failedShare)} end without a change; ` +
         (gate.checks === 0
           ? 'no checks; '
-          : `the checks of one landing take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); `) +
+          : `the checks of one change take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); `) +
         `no conflicts; seed ${model.seed}`,
     ],
   ];

@@ -5,6 +5,7 @@
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
+import { taskContent } from '../../../features/run/verdict/evidence-display.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
@@ -141,15 +142,15 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
       events.push({ type: 'task', task: task.spec.id, state: task.state, detail: task.detail, ...(step === '' ? {} : { step }) });
     if (task.state === 'landed' && old?.state !== 'landed') {
       const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
-      const files = winner?.files ?? [];
+      const { filesTotal = 0, added = 0, removed = 0 } = taskContent(task) ?? {};
       events.push({
         type: 'landed',
         task: task.spec.id,
         agent: winner?.agent ?? '',
         commit: task.commit ?? '',
-        files: winner?.filesTotal ?? 0,
-        added: files.reduce((sum, file) => sum + file.added, 0),
-        removed: files.reduce((sum, file) => sum + file.removed, 0),
+        files: filesTotal,
+        added,
+        removed,
         completion: completionText(task.verdicts, task.verifiedBy ?? [], task.newTests, task.evidence),
       });
     }

@@ -117,7 +117,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const cost = costMax === null ? spent : `${spent} of ${money(costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
-  if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} landed`);
+  if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} done`);
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
   const asking = tasks.filter((task) => task.state === 'needs-input').length;
@@ -237,7 +237,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
             'conflict',
             clip(
               style,
-              `${symbol(style, 'conflict')} ${clean(task.spec.id)} conflicts with a landed change; retrying on the new tip`,
+              `${symbol(style, 'conflict')} ${clean(task.spec.id)} conflicts with a finished change; retrying on the new tip`,
               style.width,
             ),
           ),
@@ -248,7 +248,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       news.push(clip(style, text, style.width));
     }
     if (task.state === 'landed' && old?.state !== 'landed')
-      news.push(style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} landed`, style.width)));
+      news.push(style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} is ready`, style.width)));
     if (task.state === 'held' && old?.state !== 'held') {
       const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs review: ${clean(task.detail)}`;
       news.push(style.paint('conflict', clip(style, text, style.width)));

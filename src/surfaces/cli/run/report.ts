@@ -1,5 +1,5 @@
 /**
- * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is not done. Each function named
+ * Renders the summary of a run for a terminal: what is ready, what was rejected and why, and what is not done. Each function named
  * `...Part` returns one section, or no lines if it has nothing to show. Does no I/O.
  *
  * Some stored names differ from the words shown:
@@ -11,9 +11,9 @@
  * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
  * label's width and the most lines to show.
  */
-import { ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
+import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
-import { unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
+import { fileListText, unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
@@ -42,7 +42,7 @@ const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
   reproduced: 'wrote the reproduction',
   'sent-back': 'sent back for more evidence',
   candidate: 'waiting for competing candidates',
-  landed: 'landed',
+  landed: 'accepted',
   held: 'needs review',
   outscored: 'another candidate scored higher',
   nothing: 'proposed no change',
@@ -56,19 +56,25 @@ const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
 const VIOLATIONS_SHOWN = 3; // per attempt; the JSON document has all
 const FINDINGS_SHOWN = 5; // per kind; the HTML report and the JSON document have all
 const NOTES_SHOWN = 3;
+const FILES_SHOWN = 10;
 /** The number of lines to keep at each end of a long message from an agent. */
 const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
-/** `shownNotes` are already on the terminal, and are left out. */
-export function runReportLines(whole: RunSummary, style: Style, shownNotes: ReadonlySet<string> = new Set()): string[] {
+/** `shownNotes` are already on the terminal, and are left out. `delivered` has the tasks that are on the user's branch. */
+export function runReportLines(
+  whole: RunSummary,
+  style: Style,
+  shownNotes: ReadonlySet<string> = new Set(),
+  delivered: ReadonlySet<string> = new Set(),
+): string[] {
   const summary = withoutRepeatedNotes(whole, shownNotes);
   const { tasks } = summary;
   const lines = [headline(summary, style)];
   if (tasks.length === 0) lines.push(...repositoryOverview(summary, style));
   else {
     const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
-    if (nonSuggestions.length > 0) lines.push(...landedPart(summary.run, nonSuggestions, style));
+    if (nonSuggestions.length > 0) lines.push(...finishedParts(summary.run, nonSuggestions, delivered, style));
     lines.push(
       ...sentBackPart(tasks, style),
       ...rejectedPart(tasks, style),
@@ -85,7 +91,7 @@ export function runReportLines(whole: RunSummary, style: Style, shownNotes: Read
   lines.push(...rememberedPart(summary, style), ...footer(summary, style));
   const next = [
     ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? continueCommands(summary) : []),
-    ...(summary.landed > 0
+    ...(summary.landed > delivered.size
       ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`]
       : []),
   ];
@@ -127,37 +133,54 @@ export function sectionTitle(style: Style, text: string, count: string): string 
   return `${style.paint('strong', text)}${count === '' ? '' : `  ${style.paint('dim', count)}`}`;
 }
 
-function landedPart(run: string, tasks: readonly Task[], style: Style): string[] {
-  const landed = tasks.filter((task) => task.state === 'landed');
-  if (landed.length === 0) return ['', sectionTitle(style, 'landed', `0 of ${plural(tasks.length, 'task')}`)];
+function finishedParts(run: string, tasks: readonly Task[], delivered: ReadonlySet<string>, style: Style): string[] {
+  const finished = tasks.filter((task) => task.state === 'landed');
+  const { landed = [], ready = [] } = Object.groupBy(finished, ({ id }) => (delivered.has(id) ? 'landed' : 'ready'));
+  const part = (title: string, own: readonly Task[]): string[] => [
+    '',
+    sectionTitle(style, title, `${own.length} of ${plural(tasks.length, 'task')}`),
+    ...finishedLines(own, style),
+  ];
+  const place = wrap(style, `on the branch skein/${run}; your own branch changes only when you land the run`, 2);
+  return [
+    ...(landed.length === 0 ? [] : part('landed', landed)),
+    ...(ready.length === 0 && landed.length > 0 ? [] : part('ready', ready)),
+    ...(ready.length === 0 ? [] : place),
+  ];
+}
+
+function finishedLines(landed: readonly Task[], style: Style): string[] {
   const rows = landed.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
-    const files = winner?.files ?? [];
     // For a task that a goal found, `vet` is the result of the goal's judge. `closed` lists the items that the change fixed, such
     // as lint findings, and `more` counts further ones.
     const fixedCount = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
-    const added = files.reduce((sum, file) => sum + file.added, 0);
-    const removed = files.reduce((sum, file) => sum + file.removed, 0);
+    const { filesTotal = 0, added = 0, removed = 0 } = task.content ?? {};
     return [
       { text: symbol(style, 'landed'), tone: 'dim' },
       { text: clean(task.id) },
       { text: titleBeside(task.id, task.title) },
       { text: clean(winner?.agent ?? ''), tone: 'dim' },
-      { text: plural(winner?.filesTotal ?? 0, 'file'), tone: 'dim' },
+      { text: plural(filesTotal, 'file'), tone: 'dim' },
       { text: `+${added} -${removed}`, tone: 'dim' },
       { text: fixedCount === 0 ? '' : `fixes ${fixedCount}`, tone: 'dim' },
       { text: (task.commit ?? '').slice(0, 9), tone: 'dim' },
     ];
   });
-  const lines = table(style, rows, [2, 1]).flatMap((line, i) => [
+  return table(style, rows, [2, 1]).flatMap((line, i) => [
     line,
-    ...[landedStatusText(landed[i]!), ...taskEvidenceLines(landed[i]!, 'brief'), ...changeNotes(landed[i]!)].flatMap((text) =>
-      dimLines(style, text),
-    ),
+    ...[
+      landedStatusText(landed[i]!),
+      ...taskEvidenceLines(landed[i]!, 'brief'),
+      filesText(landed[i]!, FILES_SHOWN),
+      ...changeNotes(landed[i]!),
+    ].flatMap((text) => dimLines(style, text)),
     ...messageLines(landed[i]!.lastMessage, style),
   ]);
-  const place = wrap(style, `on the branch skein/${run}; your own branch changes only when you land the run`, 2);
-  return ['', sectionTitle(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines, ...place];
+}
+
+function filesText({ content }: Task, max: number): string {
+  return content === undefined || content.filesTotal === 0 ? '' : `files: ${fileListText(content, max)}`;
 }
 
 function dimLines(style: Style, text: string): string[] {
@@ -194,21 +217,24 @@ function heldPart({ tasks }: RunSummary, style: Style): string[] {
   return ['', sectionTitle(style, 'needs review', plural(held.length, 'change')), ...lines];
 }
 
-/** Renders a task that is held for review, with at most `max` of the reasons. Without a limit, the evidence is shown in full. */
+/** Renders a task for review, with at most `max` of the reasons for its hold. Without a limit, the evidence is shown in full. */
 export function heldLines(task: Task, style: Style, max = Infinity): string[] {
   const { id, title: name, needsReview = [] } = task;
   const more = needsReview.length - max;
   return [
-    `  ${style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
+    `  ${task.state === 'landed' ? symbol(style, 'landed') : style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
     ...needsReview
       .slice(0, max)
       .flatMap(({ kind, detail }) =>
         beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(spellOut(detail)), Math.min(max, 20)),
       ),
     ...(more > 0 ? dimLines(style, `and ${more} more`) : []),
-    ...[...taskEvidenceLines(task, max === Infinity ? 'full' : 'brief'), ...changeNotes(task)].flatMap((text) =>
-      dimLines(style, text),
-    ),
+    ...[
+      landedStatusText(task),
+      ...taskEvidenceLines(task, max === Infinity ? 'full' : 'brief'),
+      filesText(task, max === Infinity ? max : FILES_SHOWN),
+      ...changeNotes(task),
+    ].flatMap((text) => dimLines(style, text)),
     ...messageLines(task.lastMessage, style),
   ];
 }
@@ -254,7 +280,7 @@ function rejectedPart(tasks: readonly Task[], style: Style): string[] {
   if (count === 0) return [];
   const lines = tasks.flatMap((task) =>
     groupRejections(task, style).flatMap(({ first, last, why }) => {
-      const sequel = first.candidate === true ? ' (another attempt landed)' : ' (landed later)';
+      const sequel = first.candidate === true ? ' (another attempt passed)' : ' (passed later)';
       const later = task.state === 'landed' ? style.paint('dim', sequel) : '';
       const which = first === last ? attemptName(first, task.attempts) : `attempts ${first.fence}-${last.fence}`;
       return [
@@ -374,7 +400,11 @@ function notDoneReason(task: Task, summary: RunSummary): string {
       if (summary.reason === 'baseline-failed') return 'not started';
       if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0)
         return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
-      return summary.phase === 'stopped' || summary.phase === 'interrupted' ? unfinishedText(summary) : task.state;
+      return summary.phase === 'stopped' || summary.phase === 'interrupted'
+        ? unfinishedText(summary)
+        : task.state === 'ready'
+          ? 'queued'
+          : task.state;
   }
 }
 
@@ -540,7 +570,8 @@ function footer(summary: RunSummary, style: Style): string[] {
   for (const note of summary.notes)
     lines.push(...wrap({ ...style }, clean(note), 8).map((line, i) => (i === 0 ? label('note') + line.trimStart() : line)));
   if (summary.report !== null) lines.push(`${label('report')}${clean(summary.report)}`);
-  const { code, why } = summary.exit;
+  const { code } = summary.exit;
+  const why = exitText(summary.exit.why);
   // The cause of a failed baseline (`summary.detail`) was already printed beside the checks, so remove it from the exit line.
   if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0)
     lines.push(...beside(style, `${label('exit')}${code}  `, 11, clean(why.replace(`${summary.detail} `, '')), Infinity));

@@ -1,6 +1,6 @@
 /** Prints a diff on a terminal, with the marks of its evidence in a margin. Piped output is JSON, which has the plain patch. */
 import { spellOut } from '../../../core/structures/invisible-text.ts';
-import { readDiff } from '../../report/diff.ts';
+import { readDiff } from '../../shared/diff/diff.ts';
 import { type DiffMark, type LineMark, markLegend } from '../../shared/diff-marks.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 

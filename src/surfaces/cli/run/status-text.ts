@@ -1,7 +1,8 @@
-/** Renders `skein status`: a run with its tasks, processes, disk use and cost, followed by the other hosts. */
+/** Renders `skein status`: the tasks that need a person, one run with its tasks and cost, and the other hosts. */
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Status } from '../../../operations/index.ts';
+import { listTasks } from '../../../operations/repo/open.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import { runStatusDocument, statusDocument } from '../../shared/status-document.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
@@ -13,10 +14,23 @@ import { concernsUser, costText, continueCommands, outcomeText, stateText } from
 import { attemptCost, liftCommand, formatHalt, iso } from '../../shared/summary.ts';
 import { usageLimitText } from '../../shared/usage-limits.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { bytes, type Cell, clean, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import {
+  bytes,
+  type Cell,
+  clean,
+  clock,
+  costAmount,
+  money,
+  plural,
+  type Style,
+  symbol,
+  table,
+  wrap,
+} from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { labelText } from '../../../core/protocol/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
+import { waitingLines } from '../../shared/waiting-tasks.ts';
 
 /** The name of the symbol to show for each task state. */
 const STATE_SYMBOLS = {
@@ -36,6 +50,7 @@ const STATE_SYMBOLS = {
   'needs-input': 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
+const NEEDS_PERSON: ReadonlySet<work.TaskState> = new Set(['open', 'failed', 'held', 'needs-input']);
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // the JSON document lists all
 
@@ -48,7 +63,10 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
   const renderHosts = hosts && (await import('../home/status.ts')).hostsText.bind(null, hosts);
   if (run === null) return { document: await statusDocument(status, surface), text: renderHosts! };
   const read = unwrap(await readRun(runs, run, surface));
-  const document = runStatusDocument(status, read);
+  const list = await listTasks(runs);
+  const document = runStatusDocument(status, read, list);
+  const { inbox } = document;
+  const known = { landed: list.landed.get(run), listed: new Set(inbox.flatMap((one) => (one.run === run ? one.task : []))) };
   // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
   const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
@@ -56,32 +74,39 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
       style.paint('alarm', clean(formatHalt(halt))),
       ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
     ]),
-    ...statusText(read, surface.now(), style, document.agents),
-    ...(renderHosts === null ? [] : ['', ...renderHosts(style)]),
+    ...withGap(waitingLines(inbox, status.isNamed ? [] : list.unreadable, style)),
+    ...statusText(read, surface.now(), style, document.agents, known),
+    ...(renderHosts === null ? [] : ['', ...renderHosts(style, inbox.length > 0)]),
   ];
   return { document, text };
 }
 
-/** The cost of an attempt. A running attempt with a budget shows the amount that is reserved for it. */
+function withGap(lines: readonly string[]): readonly string[] {
+  return lines.length === 0 ? lines : [...lines, ''];
+}
+
+/** The cost of an attempt, if it is known. A running attempt with a budget shows the amount that is reserved for it. */
 function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
   const cost = attemptCost(task, attempt);
   if (cost !== null) return costAmount(cost, attempt);
   const { outcome, budget = null } = attempt;
-  return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
+  return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : '';
 }
 
 /**
- * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk.
+ * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk. Empty ones are left out.
  *
  * `reading.state` is `live` if the run's process answered, and `stored` if the run was read from disk. `agents` says what each
  * working agent is doing now. An attempt is shown as `task#fence`, where `fence` increases with each attempt. The array passed to
- * `table` lists the columns to narrow if it is too wide.
+ * `table` lists the columns to narrow if it is too wide. `landed` has the tasks that are on the user's branch, and `listed` those
+ * whose question or failure has been shown already.
  */
 export function statusText(
   { reading, summary }: RunStatus,
   now: number,
   style: Style,
   agents: readonly Activity[] = [],
+  { landed = new Set(), listed = new Set() }: Partial<Record<'landed' | 'listed', ReadonlySet<string> | undefined>> = {},
 ): string[] {
   const { view } = reading;
   const at = reading.state === 'live' ? now : reading.asOf;
@@ -102,18 +127,24 @@ export function statusText(
     },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
-    { text: clean(taskDetailText(task.detail) || labelText(summary.tasks[i]?.completion ?? '', task.evidence)), tone: 'dim' },
+    { text: landed.has(task.spec.id) ? 'landed' : stateText(task), tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim' },
+    {
+      text: NEEDS_PERSON.has(task.state)
+        ? ''
+        : clean(taskDetailText(task.detail) || labelText(summary.tasks[i]?.completion ?? '', task.evidence)),
+      tone: 'dim',
+    },
   ]);
-  lines.push(
-    '',
-    sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`),
-    ...table(style, tasks, [4, 2, 1]),
-  );
+  const causeLines = ({ spec, state, detail }: work.TaskRecord): string[] =>
+    NEEDS_PERSON.has(state) && !listed.has(spec.id) && detail !== '' ? wrap(style, clean(taskDetailText(detail)), 6) : [];
+  if (tasks.length > 0)
+    lines.push(
+      '',
+      sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} done`),
+      ...table(style, tasks, [4, 2, 1]).flatMap((row, i) => [row, ...causeLines(view.tasks[i]!)]),
+    );
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
-  if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
-  if (view.tasks.some(({ state }) => state === 'needs-input')) lines.push(`  to answer: skein reply ${run} TASK -m TEXT`);
   const activities = agents
     .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
     .slice(0, AGENTS_SHOWN)
@@ -125,12 +156,12 @@ export function statusText(
       ...table(style, activities, [1, 0]),
     );
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
-  lines.push('', sectionTitle(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
+  if (reading.processes.length > 0) lines.push('', sectionTitle(style, 'processes', String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
     { text: clean(process.task) },
     { text: `pid ${process.pid}`, tone: 'dim' },
     { text: clean(process.command) },
-    { text: bytes(process.memoryBytes), tone: 'dim' },
+    { text: process.memoryBytes === null ? '' : bytes(process.memoryBytes), tone: 'dim' },
     { text: clock(now - process.startedAt), tone: 'dim' },
   ]);
   lines.push(...table(style, rows, [2]));
@@ -161,18 +192,27 @@ export function statusText(
       ...(attempt.route === undefined ? [] : [{ text: attempt.route.rule, tone: 'dim' as const }]),
     ]),
   );
-  lines.push('', sectionTitle(style, 'cost', costText(summary.cost)), ...table(style, attemptRows, [0]));
-  const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
+  const hasCost = summary.cost.spent > 0 || summary.cost.cap !== null;
+  if (attemptRows.length > 0 || hasCost)
+    lines.push(
+      '',
+      hasCost ? sectionTitle(style, 'cost', costText(summary.cost)) : sectionTitle(style, 'attempts', ''),
+      ...table(style, attemptRows, [0]),
+    );
+  const reported = summary.used.filter(({ cost, tokens }) => cost !== 'unknown' || tokens !== 'unknown');
+  const used = reported.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
     { text: clean(agent) },
     { text: plural(attempts, 'attempt'), tone: 'dim' },
-    { text: cost === 'unknown' ? 'cost unknown' : costAmount(cost, usage) },
-    { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
+    { text: cost === 'unknown' ? '' : costAmount(cost, usage) },
+    { text: tokens === 'unknown' ? '' : `${tokens} tokens`, tone: 'dim' },
     { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
   ]);
   if (used.length > 0) lines.push('', sectionTitle(style, 'by agent', ''), ...table(style, used, [0]));
-  lines.push(
-    '',
-    sectionTitle(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`),
-  );
+  const { usedBytes, freeBytes } = reading.disk;
+  if (reading.state === 'live' && (usedBytes ?? 0) > 0)
+    lines.push(
+      '',
+      sectionTitle(style, 'disk', `private clones ${bytes(usedBytes)}${freeBytes === null ? '' : `, free ${bytes(freeBytes)}`}`),
+    );
   return lines;
 }

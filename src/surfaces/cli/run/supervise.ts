@@ -176,7 +176,7 @@ export async function superviseRun(
     view = await display.follow(live, new ActivityWatch(options.fleet.repository, live.run));
   } catch (error) {
     const what = `run ${live.run} failed: ${(error as Error).message}`;
-    const next = `landed changes are kept; continue with skein resume ${live.run}`;
+    const next = `finished changes are kept; continue with skein resume ${live.run}`;
     return fail(surface, options.json, { kind: 'refused', what, details: [], next });
   }
   const { failOnOpen, agentsFound } = options;
@@ -195,7 +195,7 @@ export async function superviseRun(
   const swarm = await estimateSwarm(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
-  const savedReport = await keepReport(options.fleet, ended, view);
+  const savedReport = await keepReport(options.fleet, ended, view, surface);
   const summary = {
     ...ended,
     report: savedReport.path,
@@ -218,5 +218,5 @@ function uncheckedWarning({ run }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];
   if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];
   const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
-  return [`${why}, so the landed changes are largely unchecked; review them before you use them`];
+  return [`${why}, so the changes are largely unchecked; review them before you use them`];
 }

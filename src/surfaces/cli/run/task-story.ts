@@ -68,7 +68,7 @@ function attemptResult({ outcome, role, violations, failure }: work.AttemptRecor
   }
   // The ledger's lines already have the question, and the reasons for the review.
   if (outcome === 'held' || outcome === 'asked') return [];
-  if (outcome === 'conflict') return ['conflicted with a change that landed first'];
+  if (outcome === 'conflict') return ['conflicted with a change that finished first'];
   if (outcome === 'outscored') return ['another candidate was chosen'];
   if (violations.length === 0)
     return [outcome === 'agent-failed' && failure !== '' ? `${result}: ${failure.split('\n')[0]}` : result];
@@ -79,5 +79,5 @@ function attemptResult({ outcome, role, violations, failure }: work.AttemptRecor
 function taskResult(run: string, task: work.TaskRecord): string {
   const { state, detail, commit, verdicts, verifiedBy = [], newTests, evidence } = task;
   if (state !== 'landed') return detail === '' ? stateText(task) : `${stateText(task)}: ${taskDetailText(detail)}`;
-  return `landed on skein/${run} as ${(commit ?? '').slice(0, 9)}: ${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}`;
+  return `committed to skein/${run} as ${(commit ?? '').slice(0, 9)}: ${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}`;
 }

@@ -26,6 +26,7 @@ export {
   escapeInvisible,
   formatInteger,
 } from './format.ts';
+export { IS_REPORT } from './is-report.ts';
 export { useShortcut } from './keyboard.ts';
 export { type Page, type Paged, useData, useLive, usePaged } from './resources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';

@@ -6,6 +6,7 @@
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import type { FleetTask } from '../../../operations/index.ts';
+import type { TaskOutline } from '../../../operations/repo/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { fleetTaskLabel } from '../../shared/task-evidence.ts';
 import type { ApiContext } from '../context.ts';
@@ -13,7 +14,7 @@ import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { type AllTasks, readAllTasks } from './fleet-tasks-data.ts';
 import { Unreadable } from './inbox-sources.ts';
-import { type RunDigest, findRun, RUN_PARAMS, runReader } from './runs-data.ts';
+import { type RunDigest, findRun, RUN_PARAMS, runReader, taskList } from './runs-data.ts';
 import { fleetTaskPlace, readPlaces, type RunPlaces } from './runs-places.ts';
 import { ColumnCounts, COLUMNS, LABELLED, orNull, Place, Text, Ticket } from './runs-schemas.ts';
 
@@ -42,7 +43,9 @@ const Card = Type.Object(
     task: orNull(Type.String({ description: 'Null for a ticket that has not started' })),
     title: Text,
     detail: Text,
-    note: Type.String({ description: 'The label of a landed task, such as `confirmed`, or what is being done for its evidence' }),
+    note: Type.String({
+      description: 'The label of a finished task, such as `confirmed`, or what is being done for its evidence',
+    }),
     since: Text,
     ticket: orNull(Ticket),
     pullRequest: orNull(Text),
@@ -94,8 +97,9 @@ export const BOARD_ROUTES: readonly Route[] = [
         ? readAllTasks(context)
         : readRun(context, query.run));
       const search = query.search?.toLowerCase() ?? '';
-      const matching = [...runs.flatMap(runEntries), ...ofFleets.map(fleetTaskEntry)].filter(({ task, title, ticket }) =>
-        `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
+      const columnOf = await taskColumns(context, query.run);
+      const matching = [...runs.flatMap((digest) => runEntries(digest, columnOf)), ...ofFleets.map(fleetTaskEntry)].filter(
+        ({ task, title, ticket }) => `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
       );
       const columns = Object.groupBy(matching, ({ column }) => column);
       const pages = (query.column === undefined ? COLUMNS : [query.column]).map((column) =>
@@ -112,16 +116,32 @@ export const BOARD_ROUTES: readonly Route[] = [
         ),
         // There is a cursor only when a single column is requested.
         next: query.column === undefined ? null : pages[0]!.next,
-        counts: countColumns(matching.map(({ state }) => state)),
+        counts: countColumns(matching.map(({ column }) => column)),
         unreadable,
       };
     },
   }),
 ];
 
-/** Counts how many of the task states fall into each column. */
-export function countColumns(states: readonly string[]): Record<string, number> {
-  const columns = Object.groupBy(states, columnForState);
+/** Gives the column of a run's task. `original` is the id of the task that it continues, or else its own. */
+type ColumnOf = (run: string, original: string, state: string) => Column;
+
+/** A finished task needs a person until it has landed. A dismissed one needs nobody, whatever its state. */
+export async function taskColumns(context: ApiContext, only?: string): Promise<ColumnOf> {
+  const { waiting, dismissed, landed } = await taskList(context, only);
+  const keys = (tasks: readonly TaskOutline[]): Set<string> => new Set(tasks.map(({ run, original }) => `${run} ${original}`));
+  const ready = keys(waiting.filter(({ kind }) => kind === 'ready'));
+  const setAside = keys(dismissed.filter(({ run, latest }) => landed.get(run)?.has(latest) !== true));
+  return (run, original, state) =>
+    setAside.has(`${run} ${original}`)
+      ? 'not-done'
+      : state === 'landed' && ready.has(`${run} ${original}`)
+        ? 'needs-you'
+        : columnForState(state);
+}
+
+export function countColumns(ofTasks: readonly Column[]): Record<string, number> {
+  const columns = Object.groupBy(ofTasks, (column) => column);
   return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
 }
 
@@ -140,12 +160,20 @@ function columnForState(state: string): Column {
 }
 
 /** The cards for the tasks of one run. */
-function runEntries(digest: RunDigest): Entry[] {
+function runEntries(digest: RunDigest, columnOf: ColumnOf): Entry[] {
   const { row, tasks } = digest;
   return tasks.map(({ id, follows, isMerge: _isMerge, ...task }) => {
     const state = displayedState(row.phase, task.state);
     const links = { fleet: null, ticket: null, pullRequest: null, landedOn: null };
-    return { ...task, ...links, state, column: columnForState(state), run: row.run, task: id, of: { digest, follows } };
+    return {
+      ...task,
+      ...links,
+      state,
+      column: columnOf(row.run, follows ?? id, state),
+      run: row.run,
+      task: id,
+      of: { digest, follows },
+    };
   });
 }
 

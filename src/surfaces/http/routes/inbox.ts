@@ -24,7 +24,8 @@ import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { CachedSource } from './inbox-sources.ts';
 import { MemberQuestion, QUESTION_ROUTES, QUESTIONS } from './questions.ts';
-import { HeldChange, Question } from './runs-schemas.ts';
+import { heldChange, taskList } from './runs-data.ts';
+import { HeldChange, Question, WaitingTask } from './runs-schemas.ts';
 
 /**
  * The kinds of item, in order of urgency.
@@ -32,11 +33,24 @@ import { HeldChange, Question } from './runs-schemas.ts';
  * - `request` is a question, task or broadcast for a member that is a person.
  * - `question` comes from a coding agent.
  * - `change` is a code change that awaits review.
+ * - `failed` is a task that is not done, and `ready` a finished change that nobody has landed.
  * - `conflict` is a contradiction in a memory.
  *
  * As an exception, alerts of the low severity `ticket` are sorted last.
  */
-const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'request', 'question', 'change', 'dead-letter', 'conflict'] as const;
+const KINDS = [
+  'unreadable',
+  'alert',
+  'halt',
+  'approval',
+  'request',
+  'question',
+  'change',
+  'failed',
+  'dead-letter',
+  'ready',
+  'conflict',
+] as const;
 const LETTER_RANK = KINDS.indexOf('dead-letter');
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
@@ -53,6 +67,8 @@ const InboxItem = Type.Union(
     itemSchema('request', MemberQuestion),
     itemSchema('question', Question),
     itemSchema('change', HeldChange),
+    itemSchema('failed', WaitingTask),
+    itemSchema('ready', WaitingTask),
     itemSchema('dead-letter', LetterSummary),
     itemSchema('conflict', Conflict),
   ],
@@ -64,11 +80,29 @@ type ListedItem =
   | Exclude<InboxItem, { kind: 'dead-letter' }>
   | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string | null; readonly item: LetterEntry };
 
-/** The cached questions and held changes of all coding tasks, both those of runs and those of fleets (`ofFleets`). */
+/** The cached coding tasks that need a person, both those of runs and those of fleets (`ofFleets`). */
 const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
   const { runs, ofFleets, unreadable } = await readAllTasks(context);
   reading.unreadable.push(...unreadable);
-  const [questions, changes] = [runs.flatMap((run) => run.questions), runs.flatMap((run) => run.held)];
+  const questions: Question[] = [];
+  const changes: HeldChange[] = [];
+  const listed = new Set(runs.map(({ row }) => row.run));
+  const list = await taskList(context);
+  // `readAllTasks` has reported the runs whose records cannot be read.
+  reading.unreadable.push(...list.unreadable.filter((line) => !unreadable.some((known) => known.includes(line))));
+  for (const waiting of list.waiting.filter(({ run }) => listed.has(run))) {
+    const { kind, run, task, latest, title, agent, detail, label, unchecked, filesTotal } = waiting;
+    const about = { run, task, title, agent, since: iso(waiting.since) };
+    if (kind === 'question') questions.push({ ...about, question: detail });
+    else if (kind === 'change') changes.push(heldChange(waiting));
+    else
+      reading.items.push({
+        kind,
+        id: `${run} ${task}`,
+        since: about.since,
+        item: { ...about, latest, detail, label, unchecked, filesTotal },
+      });
+  }
   for (const { fleet, agent, work, ticket } of ofFleets) {
     // Skip a ticket that has no task (`work`) yet, and a task whose ticket is closed or merged.
     if (work === null || ticket?.isOpen === false) continue;

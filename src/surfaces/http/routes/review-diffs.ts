@@ -19,6 +19,7 @@ const File = Type.Object(
     added: Count,
     removed: Count,
     heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
+    isReproduction: Type.Boolean({ description: "Whether it has tests of the task's reproduction" }),
     hasUncheckedLines: Type.Boolean({ description: 'Whether its diff marks lines that no test checks' }),
   },
   { title: 'ChangedFile' },
@@ -45,7 +46,16 @@ export const FilesQuery = Type.Object({
   heldFirst: Type.Optional(Type.Boolean({ description: 'Lists the files that caused the hold before all others' })),
 });
 export const Files = Type.Object(
-  { ...Page(File).properties, change: Text, total: Count, added: Count, removed: Count },
+  {
+    ...Page(File).properties,
+    change: Type.String({ description: 'The commit that an approval must name' }),
+    commit: Type.Optional(
+      Type.String({ description: 'The commit that is shown, which also has the reproduction and derived files' }),
+    ),
+    total: Count,
+    added: Count,
+    removed: Count,
+  },
   { title: 'ChangedFiles' },
 );
 export const DIFF_QUERY = { path: Text, cursor: PAGE.cursor };
@@ -60,16 +70,16 @@ export const Diff = Type.Object(
  */
 export function pageOfFiles(
   change: string,
-  files: readonly ChangedFile[],
+  files: readonly (ChangedFile & { readonly isReproduction?: boolean })[],
   reasons: readonly work.ReviewReason[],
   query: Static<typeof FilesQuery>,
   marks: readonly DiffMark[] = [],
 ) {
-  const all = files.map(({ path, from, status, modes, binary, added, removed }) => {
+  const all = files.map(({ path, from, status, modes, binary, added, removed, isReproduction = false }) => {
     const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
     const heldFor = [...new Set(fileReasons.map(({ kind }) => kind))];
     const hasUncheckedLines = marks.some((mark) => mark.path === path);
-    return { path, from, status, modes, binary, added, removed, heldFor, hasUncheckedLines };
+    return { path, from, status, modes, binary, added, removed, heldFor, isReproduction, hasUncheckedLines };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
     // The sort key is a file's index. With `heldFirst`, the files that caused the hold get negative keys, which puts them first,
@@ -96,7 +106,7 @@ export async function pageOfDiff(
 ) {
   const found = file.binary ? { omitted: 'this is a binary file' } : await read();
   if ('omitted' in found) return { items: [], next: null, omitted: found.omitted };
-  const { diffPage } = await import('../../report/diff-page.ts');
+  const { diffPage } = await import('../../shared/diff/diff-page.ts');
   const { hunks, next } = diffPage(
     found.patch,
     decodeCursor(cursor, Position),

@@ -9,7 +9,9 @@
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { withRelatedTasks } from '../../../features/run/delivery/task-selection.ts';
 import { taskLabel } from '../../shared/task-evidence.ts';
+import type { ApiContext } from '../context.ts';
 import { runDetached } from '../detached-commands.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
@@ -20,8 +22,9 @@ import { Count, LABELLED, orNull, Place, Text, Texts, Verdicts } from './runs-sc
 
 const closed = { additionalProperties: false } as const;
 const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 'TaskState' });
-const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
+export const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
 /** The fields that describe a landing: `branch` moves `from` one commit `to` another, and `how` names the method. */
+const OnlyTask = Type.Optional(Type.String({ description: 'Only this task, with its follow-ups and the tasks that it needs' }));
 const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
 const Landed = Type.Object({ ...LANDING, verdicts: Verdicts }, { title: 'LandedRun' });
 
@@ -56,8 +59,20 @@ function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
   });
 }
 
+/** The task that has received the reply with this id, or undefined if none has yet. */
+export async function findRepliedTask(context: ApiContext, run: string, id: string): Promise<Static<typeof Edited> | undefined> {
+  const { tasks } = (await findRun(context, run)).view;
+  const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
+  return found && { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
+}
+
+/** The tasks that land together with `task`. Without one it is empty, which means the whole run. */
+async function tasksToLand(context: ApiContext, run: string, task: string | undefined): Promise<string[]> {
+  return task === undefined ? [] : withRelatedTasks((await findTask(context, { run, task })).view, [task]);
+}
+
 export const RUN_ACTION_ROUTES: readonly Route[] = [
-  decisionRoute('approve', 'Approve a held change. It is checked again, and has landed if the state is `landed`'),
+  decisionRoute('approve', 'Approve a held change. It is checked again, and is ready if the state is `landed`'),
   decisionRoute('reject', "Reject a held change. The task's next attempt receives the comment"),
   route({
     id: 'addTask',
@@ -70,7 +85,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       {
         title: Text,
         text: Type.Optional(Text),
-        needs: Type.Optional(Type.Array(Text, { description: 'Ids of tasks that must land first' })),
+        needs: Type.Optional(Type.Array(Text, { description: 'Ids of tasks that must be ready first' })),
         files: Type.Optional(Type.Array(Text, { description: 'Globs of the paths that it may change. They waive no review' })),
         capabilities: Type.Optional(Type.Array(Text, { description: 'What the task requires of its agent' })),
       },
@@ -104,11 +119,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       return runDetached(context, {
         person,
         args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task],
-        async effect() {
-          const { tasks } = (await findRun(context, run)).view;
-          const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
-          return found && { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
-        },
+        effect: () => findRepliedTask(context, run, id),
       });
     },
   }),
@@ -133,6 +144,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     summary: 'Show what landing the run would do to the branch that is checked out',
     role: 'viewer',
     params: Type.Object(RUN_PARAMS),
+    query: Type.Object({ task: OnlyTask }),
     response: Type.Object(
       {
         ...LANDING,
@@ -144,9 +156,10 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       },
       { title: 'LandingPlan' },
     ),
-    async handle({ context, params: { run } }) {
+    async handle({ context, params: { run }, query }) {
       const { fleet } = await findRun(context, run);
-      const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, [], { dryRun: true }));
+      const named = await tasksToLand(context, run, query.task);
+      const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, named, { dryRun: true }));
       // Read the run and its branch after the plan, which may include a commit that is only a moment old.
       const { view } = await findRun(context, run);
       (await deliveryReader(context)).refresh();
@@ -158,7 +171,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         return { task, title: record?.spec.title ?? task, label: label ?? 'unverified', unchecked, place: places.placeOf(task) };
       });
       // `given` marks the tasks that the user gave, as opposed to those that Skein found.
-      const unfinished = view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
+      const unfinished = named.length > 0 ? 0 : view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
       return { branch, how, from, to, tasks, notes, plan, unfinished, changes };
     },
   }),
@@ -169,11 +182,17 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     summary: 'Check the planned commits again and move the branch. Fails if the plan has changed',
     role: 'approver',
     params: Type.Object(RUN_PARAMS),
-    body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }) }, closed),
+    body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }), task: OnlyTask }, closed),
     response: Landed,
     async handle({ context, person, params: { run }, body }) {
       await findRun(context, run);
-      const landed = await context.command<Static<typeof Landed>>(person, ['land', `--plan=${body.plan}`, run]);
+      const landed = await context.command<Static<typeof Landed>>(person, [
+        'land',
+        `--plan=${body.plan}`,
+        '--',
+        run,
+        ...(await tasksToLand(context, run, body.task)),
+      ]);
       // The checked-out branch has moved, so the cached state of what has reached it is stale.
       (await deliveryReader(context)).refresh();
       const { branch, how, from, to, tasks, notes, verdicts } = landed;

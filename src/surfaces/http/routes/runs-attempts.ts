@@ -3,12 +3,19 @@
  * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/history/changed-files.ts';
+import { addedTests } from '../../../features/run/verdict/evidence-display.ts';
+import {
+  allPatches,
+  type ChangedFile,
+  changedFiles,
+  type FilePatch,
+  filePatch,
+} from '../../../features/run/history/changed-files.ts';
 import { requestLiveDiff } from '../../../features/run/workspace/live-diff.ts';
 import { storedOutput } from '../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../features/run/history/transcripts.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { attemptMarks } from '../../shared/diff-marks.ts';
+import { attemptMarks, shownCommit } from '../../shared/diff-marks.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
@@ -98,8 +105,8 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     query: FilesQuery,
     response: Files,
     async handle({ context, params, query }) {
-      const { change, files, reasons, marks } = await findChange(context, params);
-      return pageOfFiles(change, files, reasons, query, marks);
+      const { change, commit, files, reasons, marks } = await findChange(context, params);
+      return { ...pageOfFiles(change, files, reasons, query, marks), commit };
     },
   }),
   route({
@@ -112,10 +119,14 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     query: Type.Object({ ...DIFF_QUERY, whole: Type.Optional(Type.Boolean({ description: 'With all unchanged lines' })) }),
     response: Diff,
     async handle({ context, params, query }) {
-      const { repository, change, files, marks } = await findChange(context, params);
+      const { repository, commit, files, marks, readPatches } = await findChange(context, params);
       const file = files.find(({ path }) => path === query.path);
       if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
-      return pageOfDiff(file, () => filePatch(repository, change, file, query.whole), query.cursor, marks);
+      const read = async (): Promise<FilePatch> => {
+        const patch = query.whole === true ? undefined : (await readPatches())?.[files.indexOf(file)];
+        return patch === undefined ? filePatch(repository, commit, file, query.whole) : { patch };
+      };
+      return pageOfDiff(file, read, query.cursor, marks);
     },
   }),
   route({
@@ -131,7 +142,7 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       await findAttempt(context, params);
       const { places } = (await runReader(context))!;
       const { files, more, note } = await requestLiveDiff(places, params.run, params.task, params.attempt);
-      const { diffPage } = await import('../../report/diff-page.ts');
+      const { diffPage } = await import('../../shared/diff/diff-page.ts');
       let rows = 0;
       const shown = files.flatMap(({ path, status, patch, omitted }) => {
         if (rows >= LIVE_ROWS_MAX) return [];
@@ -166,12 +177,28 @@ async function findChange(context: ApiContext, which: AttemptAddress) {
   const { fleet, view, task, attempt } = await findAttempt(context, which);
   const [{ repository }, { change }] = [fleet, attempt];
   if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
-  // Cache the last list of files, because the console asks for many diffs of one change.
-  const last = await context.shared('changed files', () => ({ change: '', files: [] as ChangedFile[] }));
-  const files = last.change === change ? last.files : unwrap(await changedFiles(repository, change));
-  Object.assign(last, { change, files });
-  const { marks } = attemptMarks(view.tasks, task, attempt);
-  return { repository, change, files, marks, reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [] };
+  const commit = shownCommit(task, attempt)!;
+  // Cache the last commit's files and patches, because the console asks for many diffs of one change.
+  const cache = await context.shared<{ last?: ReadCommit }>('changed files', () => ({}));
+  const read: ReadCommit =
+    cache.last?.commit === commit ? cache.last : { commit, files: unwrap(await changedFiles(repository, commit)) };
+  cache.last = read;
+  const tests = new Set(commit === change ? [] : addedTests(task).map(({ path }) => path));
+  return {
+    repository,
+    change,
+    commit,
+    files: read.files.map((file) => ({ ...file, isReproduction: tests.has(file.path) })),
+    readPatches: () => (read.patches ??= allPatches(repository, commit, read.files).catch(() => null)),
+    marks: attemptMarks(view.tasks, task, attempt).marks,
+    reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [],
+  };
+}
+
+interface ReadCommit {
+  readonly commit: string;
+  readonly files: readonly ChangedFile[];
+  patches?: Promise<string[] | null>;
 }
 
 function toTranscriptEvent({ task: _task, ...event }: TranscriptEvent) {

@@ -8,7 +8,14 @@ import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
 import { runCost } from '../../../features/run/projection.ts';
-import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
+import {
+  type Fleet,
+  listTasks,
+  RunReader,
+  type RunSnapshot,
+  type TaskList,
+  type WaitingTask,
+} from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { completionText, labelText } from '../../../core/protocol/completion.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -18,12 +25,12 @@ import { evidenceStepText } from '../../shared/summary-text.ts';
 import { type Labelled, taskLabel } from '../../shared/task-evidence.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
-import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
+import type { HeldChange, RunRow } from './runs-schemas.ts';
 
 export const RUN_PARAMS = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
 export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 
-/** A summary of one run, with what the run list, the board and the inbox show. */
+/** A summary of one run, with what the run list and the board show. */
 export interface RunDigest {
   /** The run's row in the list of runs. */
   readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch'>;
@@ -45,10 +52,6 @@ export interface RunDigest {
        */
       readonly at: number;
     })[];
-  /** The changes that await review. */
-  readonly held: readonly HeldChange[];
-  /** The questions of agents that await a person's answer. */
-  readonly questions: readonly Question[];
 }
 
 /** The shared reader of the repository's runs, or null outside a git repository. */
@@ -61,6 +64,29 @@ export async function runReader(context: ApiContext): Promise<RunReader<RunDiges
 export async function allDigests(context: ApiContext): Promise<RunDigest[]> {
   const reader = await runReader(context);
   return reader === null ? [] : reader.digests(await reader.numbers());
+}
+
+/** The tasks that need a person: those of all runs, or of `only` one. Empty outside a git repository. */
+export async function taskList(context: ApiContext, only?: string): Promise<TaskList> {
+  const runs = await context.repository();
+  return runs === null ? { waiting: [], working: [], dismissed: [], landed: new Map(), unreadable: [] } : listTasks(runs, only);
+}
+
+export function heldChange(waiting: WaitingTask): HeldChange {
+  const { run, task, title, agent, attempt, change, reasons, label, unchecked, filesTotal, since } = waiting;
+  return {
+    run,
+    task,
+    title,
+    agent,
+    attempt,
+    change: change!,
+    reasons: [...reasons],
+    label,
+    unchecked,
+    filesTotal,
+    since: iso(since),
+  };
 }
 
 /**
@@ -103,23 +129,9 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
     const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 'unknown' as const };
-    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, held: [], questions: [], tasks: [] };
+    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, tasks: [] };
   }
   const { run: record, tasks } = found.value.view;
-  const held = tasks
-    .filter(({ state }) => state === 'held')
-    .map((task) => {
-      const { spec, attempts, needsReview = [] } = task;
-      const { agent, fence, change, filesTotal, endedAt, startedAt } = attempts.at(-1)!;
-      const about = { run, task: spec.id, title: spec.title, agent, attempt: fence, change: change! };
-      return { ...about, ...taskLabel(task), reasons: [...needsReview], filesTotal, since: iso(endedAt ?? startedAt) };
-    });
-  const questions = tasks
-    .filter(({ state }) => state === 'needs-input')
-    .map(({ spec, messages }) => {
-      const { by: agent, text: question, at } = messages!.at(-1)!;
-      return { run, task: spec.id, title: spec.title, agent, question, since: iso(at) };
-    });
   const cost = runCost(found.value.view);
   const row = {
     run,
@@ -129,7 +141,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     startedAt: iso(record.startedAt),
     tasks: tasks.length,
     landed: record.landed,
-    held: held.length,
+    held: tasks.filter(({ state }) => state === 'held').length,
     cost: cost.unknownAttempts > 0 ? ('unknown' as const) : cost.spent,
     ...estimateFlag([cost]),
   };
@@ -160,8 +172,6 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   const commits = new Map(tasks.flatMap(({ spec, state, commit }) => (state === 'landed' ? [[spec.id, commit!] as const] : [])));
   return {
     row,
-    held,
-    questions,
     tasks: rows,
     commits: { base: record.spec.base, tasks: commits },
     runId: found.value.runId,

@@ -26,12 +26,13 @@ const InFleet = Type.Optional(
 const Landing = orNull(
   Type.Object(
     { branch: Text, tasks: Count },
-    { title: 'RunLanding', description: 'The branch that is checked out, and how many of the landed tasks it has' },
+    { title: 'RunLanding', description: 'The branch that is checked out, and how many of the finished tasks it has' },
   ),
 );
 const OnlyOnRunBranch = Type.Integer({
   minimum: 0,
-  description: "The number of landed tasks that are on the run's branch, and have not reached the one that is checked out",
+  description:
+    "The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out",
 });
 export const Place = Type.Object(
   {
@@ -41,7 +42,7 @@ export const Place = Type.Object(
     branch: Text,
     isChanged: Type.Boolean({ description: 'Whether the change was rebased, edited or followed up after it got its label' }),
   },
-  { title: 'TaskPlace', description: 'Where the change of a landed task is now' },
+  { title: 'TaskPlace', description: 'Where the change of a finished task is now' },
 );
 /** The fields that sum up the evidence of a change. */
 export const LABELLED = {
@@ -132,6 +133,13 @@ export const Run = Type.Object(
     columns: ColumnCounts,
     pullRequests: Type.Array(Text, { description: 'The URLs of those that `skein pr` has opened' }),
     baseline: Verdicts,
+    findings: Type.Array(
+      Type.Object({ kind: Text, title: Text, show: Type.String({ description: 'A command that shows it' }) }),
+      {
+        description: 'What its goals have found',
+      },
+    ),
+    notes: Type.Array(Text, { description: 'Skipped tasks, measurements and warnings' }),
     alerts: Texts,
     next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
     startedBy: orNull(Type.String({ description: 'The person who started it through the API' })),
@@ -167,13 +175,14 @@ export const Task = Type.Object(
   {
     ...TaskRow.properties,
     live: Type.Boolean({ description: 'Whether its run is live' }),
+    isDismissed: Type.Boolean(),
     hasReviewer: Type.Boolean({ description: 'Whether its run has a reviewer agent' }),
     text: Text,
     files: Texts,
     needsReview: Reasons,
     notes: Type.Array(Type.String()),
-    standing: Type.String({ description: 'Of a landed task: whether it is verified, and who approved it' }),
-    evidence: Type.Array(Text, { description: 'What was measured about its landed or held change, one statement each' }),
+    standing: Type.String({ description: 'Of a finished or held task: its label in a sentence, and who approved it' }),
+    evidence: Type.Array(Text, { description: 'What was measured about its finished or held change, one statement each' }),
     reproduction: orNull(
       Type.Object({
         author: Text,
@@ -181,6 +190,12 @@ export const Task = Type.Object(
         omitted: orNull(Type.String({ description: 'Why `tests` is empty' })),
         failure: Type.String({ description: 'If the change is held because it fails these tests, the end of their output' }),
       }),
+    ),
+    requirements: Type.Array(
+      Type.Object({ text: Text, status: Type.Enum(['shown', 'failing', 'left']), tests: Count, why: Text }),
+      {
+        description: 'What the task asks for, as the author of its reproduction has listed it',
+      },
     ),
     candidates: orNull(Candidates),
     fleetTask: orNull(FleetTaskName),
@@ -245,3 +260,19 @@ export const Question = Type.Object(
   { title: 'Question' },
 );
 export type Question = Static<typeof Question>;
+
+/** A task that has failed, or whose finished change nobody has landed. */
+export const WaitingTask = Type.Object(
+  {
+    run: Text,
+    task: Text,
+    latest: Type.String({ description: 'The task itself, or the follow-up that the other fields describe' }),
+    title: Text,
+    agent: Text,
+    detail: Type.String({ description: 'Why it has failed' }),
+    ...LABELLED,
+    filesTotal: Count,
+    since: Text,
+  },
+  { title: 'WaitingTask' },
+);

@@ -9,6 +9,9 @@ import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../features/run/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
+import { requirementsLeftText } from '../../../core/protocol/completion.ts';
+import { dismissedTasks, originalId } from '../../../features/run/delivery/dismissals.ts';
+import { listedRequirements } from '../../../features/run/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../features/run/history/reproduction-patch.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -30,14 +33,15 @@ import {
 } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { BOARD_ROUTES, countColumns, displayedState } from './board.ts';
+import { BOARD_ROUTES, countColumns, displayedState, taskColumns } from './board.ts';
 import { FLEET_TASK_ROUTES } from './fleet-tasks.ts';
 import { findOwningFleetTask } from './fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
 import { describeCandidates } from './runs-candidates.ts';
 import {
-  allDigests,
+  heldChange,
+  taskList,
   findRun,
   findTask,
   isInterrupted,
@@ -46,6 +50,7 @@ import {
   runReader,
   displayedTaskState,
 } from './runs-data.ts';
+import { FINISH_ROUTES } from './runs-finish.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
 import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
@@ -88,7 +93,7 @@ export const RUN_ROUTES: readonly Route[] = [
     live: 1000,
     handle: async ({ context, query }) =>
       paginate(
-        (await allDigests(context)).flatMap(({ held }) => held),
+        (await taskList(context)).waiting.filter(({ kind }) => kind === 'change').map(heldChange),
         query,
         ({ run, task }) => [-Number(run), task],
       ),
@@ -114,7 +119,11 @@ export const RUN_ROUTES: readonly Route[] = [
         interrupted: isInterrupted(found),
         halts: halts.ok ? halts.value : [],
       });
-      return toRunResponse(found, summary, await readPlaces(context, params.run));
+      const columnOf = await taskColumns(context, params.run);
+      const columns = found.view.tasks.map((task) =>
+        columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
+      );
+      return { ...toRunResponse(found, summary, await readPlaces(context, params.run)), columns: countColumns(columns) };
     },
   }),
   route({
@@ -187,17 +196,21 @@ export const RUN_ROUTES: readonly Route[] = [
       return {
         ...taskRow(task, places),
         live,
+        isDismissed: (await dismissedTasks(fleet.repository, view)).has(params.task),
         hasReviewer: view.run.spec.reviewer !== undefined,
         text: task.spec.text,
         files: task.spec.claims,
         needsReview: task.needsReview ?? [],
-        standing: landedStatusText(summary),
+        standing: task.state === 'held' ? requirementsLeftText(task.evidence) : landedStatusText(summary),
         evidence: taskEvidenceLines(summary, 'full'),
         reproduction: await readReproduction(fleet.repository, params.run, task, summary),
         notes: [
           ...changeNotes(summary),
           ...unmarked.map((path) => `the diff of ${path} has no marks, because another task changed it meanwhile`),
         ],
+        requirements: listedRequirements(summary.evidence?.reproduction?.requirements ?? []).map(
+          ({ text, status, tests, why = '' }) => ({ text, status, tests, why }),
+        ),
         candidates: describeCandidates(task),
         fleetTask: await findOwningFleetTask(context, params.run),
         followUp: latest === task ? null : latest.spec.id,
@@ -232,7 +245,7 @@ export const RUN_ROUTES: readonly Route[] = [
               cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
               ...estimateFlag([rest]),
               change,
-              filesTotal,
+              filesTotal: outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
               said,
               decisions: decisionLines(rest.decisionRecord),
               ...checkResults,
@@ -246,6 +259,7 @@ export const RUN_ROUTES: readonly Route[] = [
   ...FLEET_TASK_ROUTES,
   ...ATTEMPT_ROUTES,
   ...RUN_ACTION_ROUTES,
+  ...FINISH_ROUTES,
   ...RUN_START_ROUTES,
 ];
 
@@ -289,7 +303,11 @@ function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRo
   return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 
-function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places: RunPlaces): Static<typeof Run> {
+function toRunResponse(
+  { view, runId }: RunSnapshot,
+  summary: RunSummary,
+  places: RunPlaces,
+): Omit<Static<typeof Run>, 'columns'> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
@@ -312,7 +330,6 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places
     tasks: view.tasks.length,
     landed,
     states,
-    columns: countColumns(view.tasks.map((task) => displayedState(phase, displayedTaskState(task)))),
     cost: {
       ...runCost(view),
       // The budget that the user set, or else the default budget.
@@ -322,6 +339,8 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places
     ...places.counts,
     pullRequests: [...places.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
+    findings: summary.probes.flatMap(({ findings }) => findings.map(({ kind, title, show }) => ({ kind, title, show }))),
+    notes: runNotes(summary),
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
@@ -331,6 +350,23 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places
     startedBy: view.run.spec.startedBy ?? null,
     resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
   };
+}
+
+function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
+  return [
+    ...skipped.map(({ id, reason, branch, pullRequest }) =>
+      reason === 'landed'
+        ? `${id} was skipped: it has landed`
+        : `${id} was skipped: it is ${reason === 'ready' ? 'ready on' : 'in'} ${pullRequest ?? branch}`,
+    ),
+    ...(baseline?.notes ?? []),
+    ...probes.flatMap(({ says, state, detail, measures, notes, more }) => [
+      ...(state === 'failed' || state === 'passed-over' ? [`the search for ${says} did not finish: ${detail}`] : []),
+      ...(more > 0 ? [`the search for ${says} found ${more} more`] : []),
+      ...measures.map(({ text }) => text),
+      ...notes,
+    ]),
+  ];
 }
 
 /**

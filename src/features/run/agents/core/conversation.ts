@@ -52,7 +52,7 @@ export function replyRejectionReason(
   if ((state === 'landed' || state === 'landing') && taskCount >= TASKS_MAX)
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
   if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
-    return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
+    return `${name} is not finished, and ${MERGES_MAX} merges wait for it, which is the limit`;
   if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
   // Edits are refused while the task is in progress. They are also refused if the task has moved on since they were made, which

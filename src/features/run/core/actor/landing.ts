@@ -38,7 +38,7 @@ import { mergeReviewReasons } from '../../delivery/core/merges.ts';
 import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { queuedAttempt, newLandingEntry, withAttempt } from '../records.ts';
+import { queuedAttempt, newLandingEntry, withAttempt, withQueuedContent } from '../records.ts';
 import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
@@ -430,7 +430,7 @@ export class Landing {
       installOnline,
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };
-    this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
+    this.#state.putTask({ ...withQueuedContent(task), attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
     const addedFields = followUpTask === null ? {} : this.#state.addTasks([followUpTask]);
     this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
     const { agent, fence } = attempt;

@@ -13,7 +13,7 @@ import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
+import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt, withQueuedContent } from '../records.ts';
 import { allowedKinds, extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { withoutContenders } from './selection.ts';
@@ -114,7 +114,7 @@ export class Reviews {
     const allowed = allowedKinds(this.#state.active, task.spec);
     const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing!.found, allowed));
     const found = evidence === undefined ? {} : { evidence };
-    const held = withoutContenders(withAttempt(task, attempt));
+    const held = withoutContenders(withAttempt(withQueuedContent(task), attempt));
     this.#state.putTask({ ...held, ...found, state: 'held', detail, needsReview: reasons, landing: null });
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, change, held: reasonsAsJson(reasons) };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, ...found } as unknown as Json });

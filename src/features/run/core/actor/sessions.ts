@@ -132,6 +132,11 @@ export class Sessions {
     this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
   }
 
+  /** Like `onDelivery`, it changes no record. */
+  onDismissal({ run, by, task, mark }: work.Dismissal): void {
+    this.#state.effects.audit({ kind: 'decision', body: { run, task, dismissed: mark, by } });
+  }
+
   /** Records external actions, such as a push or a pull request, in the ledger. Like `onDelivery`, it changes no record. */
   onOutward({ run, by, actions }: work.Outward): void {
     for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });

@@ -54,9 +54,9 @@ export function addedTaskCapacity(tasks: readonly work.TaskRecord[]): number {
 /** Returns why the task cannot be cancelled, or null if it can. */
 export function whyNotCancelled(run: work.RunRecord, { spec, state, cancelledBy }: work.TaskRecord): string | null {
   if (cancelledBy !== undefined) return `task ${spec.id} was already cancelled by ${cancelledBy}`;
-  if (state === 'landed') return `task ${spec.id} has already landed`;
+  if (state === 'landed') return `task ${spec.id} is already finished`;
   if (!isActive(run)) return `run ${run.spec.run} has ended`;
-  return state === 'landing' ? `task ${spec.id} is landing now` : null;
+  return state === 'landing' ? `task ${spec.id} is being committed now` : null;
 }
 
 /** Describes the state of a task that will not land, for the messages of the tasks that depend on it. */

@@ -68,9 +68,13 @@ function reproductionLines(reproduction: work.ReproductionResult | undefined, na
   ];
 }
 
+/** Leaves out the one requirement that stands for a reproduction without a list. */
+export function listedRequirements(requirements: readonly work.RequirementResult[]): work.RequirementResult[] {
+  return requirements.filter(({ text }) => text !== WHOLE_TASK);
+}
+
 function requirementLines(requirements: readonly work.RequirementResult[]): string[] {
-  return requirements.flatMap(({ text, status, tests, why = '' }) => {
-    if (text === WHOLE_TASK) return [];
+  return listedRequirements(requirements).map(({ text, status, tests, why = '' }) => {
     if (status === 'left') return `left to the reviewer: ${text} (${why})`;
     return `${status === 'shown' ? 'shown by' : 'failing in'} ${counted(tests, 'test')}: ${text}`;
   });

@@ -60,6 +60,7 @@ export {
   makeGitDirectory,
   type Repository,
   withRepository,
+  objectDirectories,
 } from './repository/git.ts';
 export { applyLand, type LandPlan, planLand } from './repository/land-on-user-branch.ts';
 export { unlandedCommits, derivedCommitMatcher, RunHistory } from './repository/landed.ts';

@@ -60,7 +60,7 @@ function agentDocument(agent: AgentProfile): object {
 
 function listText(agents: readonly AgentProfile[], style: Style): string[] {
   if (agents.length === 0) return ['no agents yet; define them in skein.yaml, or start one with skein run --agent'];
-  const head = ['agent', 'score', 'accuracy', 'landed', 'reverted', 'price', 'per landed', 'capabilities'];
+  const head = ['agent', 'score', 'accuracy', 'finished', 'reverted', 'price', 'per change', 'capabilities'];
   const rows = agents.map(({ name, attemptPrice, capabilities, reputation }): Cell[] => [
     { text: clean(name), tone: 'strong' },
     { text: reputation.attempts === 0 ? 'new' : reputation.score.toFixed(2) },
@@ -81,7 +81,7 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   const reasons: Record<keyof typeof parts, string> = {
     accuracy: `first attempts: ${formatDecayedCount(successes)} passed, ${formatDecayedCount(failures)} failed or reverted`,
     contribution: `credited with ${formatDecayedCount(shares)} of ${formatDecayedCount(tasks)} tasks`,
-    efficiency: `${formatCost(costPerLanded)} per landed change, ${formatCost(meanCost)} per attempt`,
+    efficiency: `${formatCost(costPerLanded)} per finished change, ${formatCost(meanCost)} per attempt`,
     trust: `others built on ${plural(builtOn, 'change')}, took over ${plural(takenOver, 'task')}`,
   };
   const rows = (Object.keys(parts) as (keyof typeof parts)[]).map((part): Cell[] => [
@@ -89,7 +89,7 @@ function detailText(agent: AgentProfile, style: Style): string[] {
     { text: `${parts[part].toFixed(2)} x ${WEIGHTS[part].toFixed(2)}` },
     { text: reasons[part], tone: 'dim' },
   ]);
-  const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} landed, ${reputation.reverted} reverted`;
+  const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} finished, ${reputation.reverted} reverted`;
   const notes = [
     ...reputation.capabilities.map(
       (each) => `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`,

@@ -9,8 +9,10 @@ import { openState } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { earlierRunNote, selectRunAndTask } from './logs.ts';
+import { withChosenRun } from '../chosen-task.ts';
 
-export async function contextCommand(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function contextCommand(given: Parsed, surface: Surface): Promise<Reply> {
+  const flags = await withChosenRun(given, surface);
   const runs = unwrap(await openState(flags, surface));
   const selected = unwrap(await selectRunAndTask(runs, flags.words));
   const { reading, task } = selected;
@@ -40,7 +42,7 @@ export async function contextCommand(flags: Parsed, surface: Surface): Promise<R
     text: (style) => {
       if (results.length === 0)
         return [
-          task === null ? `No task of run ${run} has landed.` : `Neither ${clean(task)} nor a task that it needs has landed.`,
+          task === null ? `No task of run ${run} is finished.` : `Neither ${clean(task)} nor a task that it needs is finished.`,
         ];
       return results.flatMap((result, i) => {
         const [heading, ...lines] = resultLines(result).map(clean);

@@ -3,18 +3,18 @@
  * that branch.
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { chosenRun } from '../../../../operations/run-names.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
+import { tasksToDeliver } from '../delivered-tasks.ts';
 import { verdictRow } from '../report.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 import { verdictDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural, table } from '../../../shared/terminal.ts';
+import { clean, plural, table, wrap } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(runs, flags.words[0]));
+  const { run, ids } = await tasksToDeliver(runs, flags, surface);
   const [dryRun, expectedPlan, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
   const {
     branch,
@@ -26,7 +26,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     notes = [],
     plan,
   } = unwrap(
-    await runs.land(run, flags.words.slice(1), {
+    await runs.land(run, ids, {
       ...(await conflictResolutionOptions(flags, surface, runs.repository)),
       hooks: !flags.on('no-verify'),
       ...(dryRun ? { dryRun } : {}),
@@ -35,7 +35,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     }),
   );
   // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
-  const read = flags.words.length > 1 ? null : await runs.read(run);
+  const read = ids.length > 0 ? null : await runs.read(run);
   const unfinished =
     read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
@@ -59,10 +59,11 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
           ? `already contains these changes, at ${to.slice(0, 9)}`
           : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
       const last = dryRun
-        ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run, ...flags.words.slice(1)].join(' ')} --plan ${plan}`
+        ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run, ...ids.map(shellWord)].join(' ')} --plan ${plan}`
         : `to undo: ${undoCommand(name, from)}`;
       return [
         `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
+        ...(how === 'already there' || dryRun ? [] : wrap(style, `landed: ${clean(tasks.join(', '))}`, 2)),
         ...table(
           style,
           verdicts.map((verdict) => verdictRow(verdictDocument(verdict), '', style)),

@@ -21,6 +21,7 @@ import { type ExitCode, streamStyle, type Surface, wantsJson } from '../../../sh
 import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
+import { withChosenRun } from '../chosen-task.ts';
 
 const POLL_MS = 250;
 const SWEEP_POLLS = 8; // finished transcripts rarely grow, so they are read only on every eighth poll
@@ -47,7 +48,8 @@ interface Printer {
   end(): void;
 }
 
-export function logsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function logsCommand(given: Parsed, surface: Surface): Promise<ExitCode> {
+  const flags = await withChosenRun(given, surface);
   const [word = null, only] = flags.words;
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;

@@ -2,11 +2,11 @@
 import { tasksToPublish } from '../../../../features/run/delivery/publish-tasks.ts';
 import { pullRequestText } from '../../../../features/run/delivery/pull-request-text.ts';
 import type { PullRequest, TaskPullRequest } from '../../../../features/run/index.ts';
-import { chosenRun } from '../../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
+import { tasksToDeliver } from '../delivered-tasks.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 
 /** The result that stands in for a pull request under `--print`, which publishes nothing. */
@@ -14,11 +14,11 @@ const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
 export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(runs, flags.words[0]));
+  const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface, false);
   const { view } = unwrap(await runs.read(run));
   if (view.run.landed === 0)
-    throw failure('refused', `run ${run} has no landed changes to put in a pull request`, `skein runs open ${run}`);
-  const [tasks, isPrinting, remote, base] = [flags.words.slice(1), flags.on('print'), flags.text('remote'), flags.text('base')];
+    throw failure('refused', `run ${run} has no ready changes to put in a pull request`, `skein runs open ${run}`);
+  const [isPrinting, remote, base] = [flags.on('print'), flags.text('remote'), flags.text('base')];
   if (tasks.length > 0 && flags.on('each')) throw failure('usage', '--each takes no tasks', `skein pr ${run} --each`);
   const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
   const options = {

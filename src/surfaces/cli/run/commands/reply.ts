@@ -17,11 +17,19 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
     resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
   );
   const [by = '', key] = [surface.env['SKEIN_ON_BEHALF_OF'], flags.text('id')];
-  const options = { by, edits: !flags.on('no-edits'), costDayMax: costDayMax.value, ...(key === null ? {} : { id: key }) };
+  const attempt = flags.number('attempt');
+  const options = {
+    ...(attempt === null ? {} : { attempt }),
+    by,
+    edits: !flags.on('no-edits'),
+    costDayMax: costDayMax.value,
+    ...(key === null ? {} : { id: key }),
+  };
   const { task, edited, resumed } = unwrap(await runs.reply(run, id, flags.text('message') ?? '', options));
   if (resumed !== null) {
     const json = wantsJson(surface, flags.on('json'));
-    const notes = edited ? [`your edits were handed in for task ${task.spec.id}`] : [];
+    const what = attempt === null ? 'your edits were' : `the change of attempt ${attempt} was`;
+    const notes = edited ? [`${what} handed in for task ${task.spec.id}`] : [];
     return superviseRun(resumed, createRunDisplay(surface, json), surface, {
       fleet: runs,
       json,

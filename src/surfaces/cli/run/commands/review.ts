@@ -1,5 +1,5 @@
 /**
- * `skein review`: lists the fleet messages and run changes that wait for approval, with the reasons. For named tasks it also
+ * `skein review`: lists the fleet messages and the tasks of all runs that need a person, with the reasons. For named tasks it also
  * shows the diffs.
  */
 import { stripVTControlCharacters } from 'node:util';
@@ -9,55 +9,71 @@ import { locationArguments, messageLines, reviewTarget } from '../../approvals/l
 import { spellOut } from '../../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { operate } from '../../deployment.ts';
+import { waitingLines } from '../../../shared/waiting-tasks.ts';
+import { askWhichTask } from '../chosen-task.ts';
 import { heldLines, verdictRow } from '../report.ts';
 import { diffLines } from '../review-diff.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../../shared/terminal.ts';
 
+type Shown = Review['shown'][number];
+
 export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const review = await operate(flags, surface, reviewTarget(flags), (deployment) =>
-    readReview(deployment, flags.words, locationArguments(flags)),
+    readReview(deployment, flags.words, locationArguments(flags), askWhichTask(surface)),
   );
-  const { run, tasks, held, marks, named, messages } = review;
+  const { run, shown, inbox, unreadableRuns, named, messages } = review;
   const text: Reply['text'] = (style) => {
     const listed = messages === null ? [] : messageLines(messages, flags, style);
     if (run === null) return listed;
-    const before = messages === null ? [] : [...listed, ''];
-    if (held.length === 0) return [...before, `run ${run} has no change that needs review`];
-    const withDiff = named || held.length === 1;
-    return [
-      ...before,
-      `${style.paint('strong', `run ${run}`)}  ${plural(held.length, 'change')} to review`,
-      ...held.flatMap(({ task, change, verdicts, diff, approve, reject }, i) => [
-        '',
-        ...heldLines(tasks[i]!, style),
-        ...table(
-          style,
-          verdicts.map((verdict) => verdictRow(verdict, '', style)),
-          [2],
-          6,
-        ),
-        ...(withDiff && diff !== null ? ['', ...diffLines(diff, style, marks[i]!.marks), ''] : []),
-        ...(withDiff
-          ? marks[i]!.unmarked.map((path) =>
-              style.paint('dim', `${clean(path)} has no marks, because another task changed it meanwhile`),
-            )
-          : []),
-        ...(withDiff && diff === null
-          ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
-          : []),
-        ...(withDiff ? reproductionLines(held[i]!, style) : []),
-        ...[withDiff ? `git show ${change.slice(0, 12)}` : `skein review ${run} ${shellWord(task)}`, approve, reject].map(
-          (line) => `      ${line}`,
-        ),
-      ]),
+    const isHeldHere = (one: (typeof inbox)[number]): boolean =>
+      one.run === run && shown.some(({ task, commands }) => commands !== null && task.id === one.task);
+    const others = waitingLines(
+      inbox.filter((one) => !isHeldHere(one)),
+      unreadableRuns,
+      style,
+    );
+    const withDiff = named || shown.length === 1;
+    const heading = named ? '' : `  ${plural(shown.length, 'change')} to review`;
+    const changes = shown.flatMap((one) => ['', ...changeLines(run, one, withDiff, style)]);
+    const nothing = flags.words.length === 0 ? 'no task needs you' : `run ${run} has no change that needs review`;
+    const sections = [
+      listed,
+      shown.length > 0 ? [style.paint('strong', `run ${run}`) + heading, ...changes] : others.length === 0 ? [nothing] : [],
+      others,
     ];
+    return sections.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
   };
   return { document: reviewDocument(review), text };
 }
 
+function changeLines(
+  run: string,
+  { task, document, commands, marks, unmarked }: Shown,
+  withDiff: boolean,
+  style: Style,
+): string[] {
+  const { commit, diff, verdicts } = document;
+  const rows = verdicts.map((verdict) => verdictRow(verdict, '', style));
+  const head = [...heldLines(task, style), ...table(style, rows, [2], 6)];
+  const withCommands = (lines: readonly string[], first: string): string[] => [
+    ...lines,
+    ...[first, ...Object.values(commands ?? {})].map((line) => `      ${line}`),
+  ];
+  if (commit === null) return head;
+  if (!withDiff) return withCommands(head, `skein review ${run} ${shellWord(task.id)}`);
+  const body =
+    diff === null
+      ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
+      : ['', ...diffLines(diff, style, marks), ''];
+  const notes = unmarked.map((path) =>
+    style.paint('dim', `${clean(path)} has no marks, because another task changed it meanwhile`),
+  );
+  return withCommands([...head, ...body, ...notes, ...reproductionLines(document, style)], `git show ${commit.slice(0, 12)}`);
+}
+
 /** The other side of a change that fails its reproduction: the tests, and how they fail. */
-function reproductionLines({ reproduction, evidence }: Review['held'][number], style: Style): string[] {
+function reproductionLines({ reproduction, evidence }: Shown['document'], style: Style): string[] {
   if (reproduction === undefined) return [];
   const { author = 'an agent', detail = '', status, correction } = evidence?.reproduction ?? {};
   const hasPassed = status === 'passes' && correction !== undefined;

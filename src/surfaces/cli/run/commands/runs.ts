@@ -1,6 +1,7 @@
 /** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { RunCost, RunRow } from '../../../../features/run/index.ts';
+import { listTasks } from '../../../../operations/repo/open.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { runsDocument } from '../../../shared/documents.ts';
@@ -40,8 +41,10 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
     return { document, text: () => [`run ${run} removed, ${bytes(dropped.freedBytes)} freed`] };
   }
   const { summary } = unwrap(await readRun(runs, run, surface));
-  if (action === 'show') emit(surface, json, summary, (style) => runReportLines(summary, style));
-  else {
+  if (action === 'show') {
+    const delivered = json ? undefined : (await listTasks(runs, run)).landed.get(run);
+    emit(surface, json, summary, (style) => runReportLines(summary, style, new Set(), delivered));
+  } else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
     emit(surface, json, { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks }, (style) =>
       openTasks(summary, style),
@@ -65,7 +68,7 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
       { text: row.run, tone: 'strong' },
       { text: row.phase, tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim' },
       { text: row.reason === 'done' ? '' : stopReasonText(row.reason), tone: 'dim' },
-      { text: row.tasks === 0 ? 'no tasks' : `${row.landed} of ${plural(row.tasks, 'task')} landed` },
+      { text: row.tasks === 0 ? 'no tasks' : `${row.landed} of ${plural(row.tasks, 'task')} done` },
       { text: row.cost === undefined ? '' : formatRunCost(row.cost) },
       { text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '), tone: 'dim' },
       { text: row.branch.replace('refs/heads/', ''), tone: 'dim' },

@@ -1,5 +1,8 @@
-/** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
-import { chosenRunForTask } from '../../../../operations/run-names.ts';
+/** `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks. */
+import type { Runs } from '../../../../operations/repo/index.ts';
+import { chosenRunForTask, runNumber } from '../../../../operations/run-names.ts';
+import { namedTasks } from '../../../shared/held-tasks.ts';
+import { askWhichTask } from '../chosen-task.ts';
 import { parseReadingOptions } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
@@ -14,7 +17,13 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
   const runs = unwrap(await surface.openFleet(surface.cwd));
   const [action, word = ''] = flags.words;
-  const run = unwrap(await chosenRunForTask(runs, flags.text('run'), action === 'cancel' ? word : undefined));
+  if (action === 'dismiss') return dismiss(runs, flags, surface);
+  const run = unwrap(
+    await chosenRunForTask(runs, flags.text('run'), action === 'cancel' ? word : undefined, {
+      kinds: ['working', 'question', 'change'],
+      ask: askWhichTask(surface),
+    }),
+  );
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
     const reading = unwrap(parseReadingOptions(flags));
@@ -49,16 +58,35 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   };
 }
 
+/** All tasks are found before any is dismissed. A leading number before further words names the run. */
+async function dismiss(runs: Runs, flags: Parsed, surface: Surface): Promise<Reply> {
+  const words = flags.words.slice(1);
+  const isRunFirst = words.length > 1 && flags.text('run') === null && runNumber(words[0]!).ok;
+  const found: { readonly run: string; readonly task: string }[] = [];
+  for (const task of words.slice(isRunFirst ? 1 : 0)) {
+    const search = { kinds: ['question', 'change', 'failed', 'ready'] as const, ask: askWhichTask(surface) };
+    const run = unwrap(await chosenRunForTask(runs, isRunFirst ? words[0] : flags.text('run'), task, search));
+    found.push({ run, task: unwrap(await namedTasks(runs, [run, task], {})).ids[0]! });
+  }
+  for (const { run, task } of found) unwrap(await runs.dismissTask(run, task, { by: surface.env['SKEIN_ON_BEHALF_OF'] ?? '' }));
+  return {
+    document: { schema: 'skein.tasks-dismissed.v1', dismissed: found },
+    text: () => found.map(({ run, task }) => `dismissed ${clean(task)} of run ${run}`),
+  };
+}
+
 function findUsageError(flags: Parsed): string | null {
   const [action, word] = flags.words;
   const hasFile = flags.text('from') !== null;
-  if ((action !== 'add' && action !== 'cancel') || (word === undefined && !hasFile))
-    return 'skein task needs "add TITLE", "add --from FILE" or "cancel TASK"';
+  if (!['add', 'cancel', 'dismiss'].includes(action ?? '') || (word === undefined && !hasFile))
+    return 'skein task needs "add TITLE", "add --from FILE", "cancel TASK" or "dismiss TASK"';
+  if (action !== 'dismiss' && flags.words.length > 2)
+    return `skein task ${action} takes one ${action === 'add' ? 'title; put it in quotes' : 'task; name its run with --run'}`;
   const describesTask =
     flags.text('text') !== null ||
     flags.text('id') !== null ||
     ['needs', 'files', 'capability'].some((name) => flags.all(name).length > 0);
-  if (action === 'cancel' && (describesTask || hasFile || flags.on('wait')))
+  if (action !== 'add' && (describesTask || hasFile || flags.on('wait')))
     return '--text, --id, --needs, --files, --capability, --from and --wait apply only to add';
   return hasFile && (describesTask || word !== undefined)
     ? '--from takes the tasks from the file, so it cannot be combined with a title, --text, --id, --needs, --files or --capability'

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Problem, toProblem } from '../api.ts';
 import type { Content, View } from '../format.ts';
+import { IS_REPORT } from '../is-report.ts';
 import { type Role, useMissingRoleReason } from '../session.ts';
 import { refreshAll } from '../sources.ts';
 import { Dialog, overlay, toast } from './dialog.tsx';
@@ -31,7 +32,7 @@ export interface ActionProps<T> {
  * A button that runs an action, after a confirmation dialog if `confirm` is set. The dialog keeps the props from the moment it
  * was opened, so that a later data update cannot change what the user confirms.
  */
-export function Action<T>(props: ActionProps<T>): View {
+export function Action<T>(props: ActionProps<T>): View | null {
   const { label, role, confirm, kind = '', disabled } = props;
   const reason = useMissingRoleReason(role) || disabled || '';
   const { isPending, problem, start } = useAction();
@@ -40,6 +41,7 @@ export function Action<T>(props: ActionProps<T>): View {
     else if (confirm === undefined) void start(() => perform(props, {}));
     else overlay.set(<Confirm action={props} />);
   };
+  if (IS_REPORT) return null;
   return (
     <>
       <button

@@ -43,7 +43,7 @@ interface Props<T> {
   readonly since: string | null;
 }
 
-export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): View {
+export function InboxCard({ entry }: { readonly entry: Exclude<Schema<'InboxItem'>, { kind: 'failed' | 'ready' }> }): View {
   switch (entry.kind) {
     case 'unreadable':
       return <UnreadableCard {...entry} />;

@@ -19,6 +19,7 @@ import {
 } from '../ui.ts';
 import { DeadLetterGroups } from './dead-letters.tsx';
 import { InboxCard } from './inbox-items.tsx';
+import { TaskCard } from './inbox-tasks.tsx';
 import './inbox.css';
 
 type Inbox = Schema<'Inbox'>;
@@ -29,7 +30,9 @@ const KINDS = new Map<keyof Inbox['counts'], string>([
   ['request', 'Requests'],
   ['question', 'Questions'],
   ['change', 'Held changes'],
+  ['failed', 'Failed tasks'],
   ['dead-letter', 'Dead letters'],
+  ['ready', 'Ready changes'],
   ['conflict', 'Memory conflicts'],
   ['alert', 'Alerts'],
   ['halt', 'Halts'],
@@ -48,7 +51,7 @@ function InboxView({ query }: ViewProps): View {
   const latest = useRef<Inbox | undefined>(undefined); // keeps the counts while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
   useShortcut('a', 'Approve, answer or review the selected item', () => triggerShortcut('a'));
-  useShortcut('x', 'Reject or drop the selected item', () => triggerShortcut('x'));
+  useShortcut('x', 'Reject, drop or dismiss the selected item', () => triggerShortcut('x'));
   useShortcut('r', 'Retry or resume the selected item', () => triggerShortcut('r'));
   useShortcut('1', 'Keep the first side of a conflict', () => triggerShortcut('1'));
   useShortcut('2', 'Keep the second side of a conflict', () => triggerShortcut('2'));
@@ -65,14 +68,20 @@ function InboxView({ query }: ViewProps): View {
       <Empty title="Nothing is left on this page" />
     ) : kind === '' ? (
       <Empty title="Nothing needs you">
-        Approvals, requests, questions, held changes, dead letters, memory conflicts, alerts and halts appear here.
+        Approvals, requests, questions, held changes, failed tasks, dead letters, ready changes, memory conflicts, alerts and
+        halts appear here.
       </Empty>
     ) : (
       <Empty title={`No ${KINDS.get(kind)!.toLowerCase()}`} />
     );
   const hasGroups =
     isGrouped && (kind === '' || kind === 'dead-letter') && inbox.previous === null && (counts?.['dead-letter'] ?? 0) > 0;
-  const card = (entry: Schema<'InboxItem'>): View => <InboxCard key={`${entry.kind} ${entry.id}`} entry={entry} />;
+  const card = (entry: Schema<'InboxItem'>): View =>
+    entry.kind === 'failed' || entry.kind === 'ready' ? (
+      <TaskCard key={`${entry.kind} ${entry.id}`} {...entry} />
+    ) : (
+      <InboxCard key={`${entry.kind} ${entry.id}`} entry={entry} />
+    );
   return (
     <>
       <PageHeader title="Inbox" lede={lede} />
@@ -103,7 +112,7 @@ function InboxView({ query }: ViewProps): View {
 
 /** Whether an item is less urgent than dead letters, and so is listed after them. */
 function canWait(entry: Schema<'InboxItem'>): boolean {
-  return entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
+  return entry.kind === 'ready' || entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   type Content,
   Empty,
   type Endpoint,
+  IS_REPORT,
   Load,
   Pager,
   plural,
@@ -22,7 +23,6 @@ import {
 } from '../ui.ts';
 import { type Draft, useDraft } from './review-drafts.ts';
 import { DiffTable } from './review-lines.tsx';
-import { ReplyButton } from './review-reply.tsx';
 import type { TaskName } from './runs-labels.tsx';
 
 const FILES_PER_PAGE = 300;
@@ -68,12 +68,19 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
   const draft = useDraft(task);
   const [isSplit, setSplit] = useSplit();
   const show = (shown: Schema<'ChangedFiles'>): View => {
-    const { items, change, total } = shown;
+    const { items, change, commit = change, total } = shown;
     let lines = 0;
     const section = (file: File, i: number): View => {
       const isEager = lines < EAGER_LINES;
       lines += file.added + file.removed + CONTEXT_LINES;
-      return <FileDiff key={`${change} ${file.path}`} id={`file-${i}`} {...{ ...rest, file, change, draft, isSplit, isEager }} />;
+      return (
+        <FileDiff
+          key={`${change} ${file.path}`}
+          id={`file-${i}`}
+          {...{ ...rest, file, change, draft, isSplit, isEager }}
+          isReadOnly={IS_REPORT || undefined}
+        />
+      );
     };
     return (
       <div>
@@ -84,7 +91,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
                 {items.length < total && `${formatInteger(items.length)} of `}
                 {plural(total, 'file')}
               </b>{' '}
-              in <code>{change.slice(0, 12)}</code>
+              in <code>{commit.slice(0, 12)}</code>
             </span>
             <LineCounts {...shown} />
             <div class="diff-layout" role="group" aria-label="Layout">
@@ -96,10 +103,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
               </button>
             </div>
           </div>
-          <div class="row">
-            <ReplyButton task={task} forComments />
-            {actions(shown)}
-          </div>
+          <div class="row">{actions(shown)}</div>
         </div>
         {total === 0 ? (
           <Empty title="No file was changed" />
@@ -195,6 +199,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
             <Exact text={file.path.slice(nameStart)} />
           </span>
           {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
+          {file.isReproduction && <Badge>reproduction</Badge>}
           {file.hasUncheckedLines && <Badge tone="busy">unchecked</Badge>}
           <LineCounts {...file} />
         </button>
@@ -234,10 +239,11 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
           <Exact text={[from === null ? status : `renamed from ${from}`, mode].filter(Boolean).join(' · ')} />
         </span>{' '}
         <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
+        {file.isReproduction && <Badge>reproduction</Badge>}{' '}
         {file.hasUncheckedLines && <Badge tone="busy">unchecked lines</Badge>}
       </summary>
       <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
-      {hasWholeFiles && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
+      {hasWholeFiles && !IS_REPORT && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
         <button type="button" class="diff-expand" onClick={() => setShowsWholeFile(!showsWholeFile)}>
           {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}
         </button>

@@ -3,21 +3,20 @@
  * Until it is sent, the reply is a `Draft`, which the browser stores. An *anchor* identifies the line of a comment.
  */
 import { useLayoutEffect } from 'preact/hooks';
-import { Dialog } from '../components/dialog.tsx';
 import { Exact } from '../components/exact.tsx';
 import { useStore } from '../store.ts';
 import {
   Badge,
+  Clipped,
   type Content,
+  IS_REPORT,
   endpoint,
   Failure,
   link,
   Markdown,
   navigate,
   Notice,
-  Panel,
   path,
-  plural,
   post,
   Time,
   toast,
@@ -25,7 +24,6 @@ import {
   useData,
   useRef,
   useMissingRoleReason,
-  useState,
   type View,
   escapeInvisible,
 } from '../ui.ts';
@@ -45,70 +43,57 @@ export type OnSent = (task: TaskName, message?: string) => void;
 /** Navigates to the page on which the agent's next change will appear. */
 export const goToTaskDiff: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
 
-/** The messages between the agent and people. If `isAsked`, the agent waits for an answer, and a reply form follows. */
-export function Conversation(props: {
+interface ConversationProps {
   readonly task: TaskName;
+  /** What the agent was asked to do. */
+  readonly instructions: string;
   readonly messages: readonly { readonly by: string; readonly text: string; readonly at?: string }[];
+  /** Whether the agent waits for an answer. */
   readonly isAsked: boolean;
-}): View | null {
-  const nonEmptyMessages = props.messages.filter(({ text }) => text !== '');
-  if (nonEmptyMessages.length === 0 && !props.isAsked) return null;
-  return (
-    <Panel title="Conversation">
-      {nonEmptyMessages.map(({ by, text, at }) => (
-        <div class="review-message">
-          <div class="row">
-            <b>{escapeInvisible(by)}</b>
-            {at !== undefined && (
-              <span class="dim">
-                <Time at={at} />
-              </span>
-            )}
-          </div>
-          <Markdown text={text} />
-        </div>
-      ))}
-      {props.isAsked && <ReplyForm task={props.task} label="Your answer" onSent={goToTaskDiff} />}
-    </Panel>
-  );
-}
-
-/** The button that opens the reply dialog. With `forComments`, it is shown only while the draft has line comments. */
-export function ReplyButton({ task, forComments }: { readonly task: TaskName; readonly forComments?: true }): View {
-  const count = useStore(useDraft(task)).comments.filter(({ text }) => text.trim() !== '').length;
-  const [isOpen, setOpen] = useState(false);
-  const close = (): void => setOpen(false);
-  return (
-    <>
-      {(forComments !== true || count > 0) && (
-        <button type="button" class={`button ${forComments ? 'primary' : ''}`} onClick={() => setOpen(true)}>
-          {forComments ? `Send ${plural(count, 'comment')}…` : 'Reply…'}
-        </button>
-      )}
-      {isOpen && (
-        <Dialog title={`Reply to ${escapeInvisible(task.task)}`} onClose={close}>
-          <p>
-            The agent continues from its change, within the limits of its {'run' in task ? 'run' : 'fleet'}. A held change is
-            withdrawn.
-          </p>
-          <ReplyForm task={task} label="Message" onSent={(...sent) => (close(), goToTaskDiff(...sent))}>
-            <button type="button" class="button" onClick={close}>
-              Close
-            </button>
-          </ReplyForm>
-        </Dialog>
-      )}
-    </>
-  );
-}
-
-export function ReplyForm(props: {
-  readonly task: TaskName;
-  readonly label: string;
-  readonly onSent: OnSent;
+  readonly mayReply: boolean;
+  /** What follows the messages, such as the reason for a hold. */
   readonly children?: Content;
-}): View {
-  const { task, label, onSent, children } = props;
+}
+
+/** The messages between the agent and people, above the reply box. It starts at its end. */
+export function Conversation({ task, instructions, messages, isAsked, mayReply, children }: ConversationProps): View {
+  return (
+    <section class="panel conversation" aria-label="Conversation">
+      <div class="conversation-log" role="group" aria-label="Messages" tabindex={0}>
+        <div class="stack">
+          <div class="review-message">
+            <b>Task</b>
+            <span class="runs-text">
+              <Clipped text={instructions} chars={600} />
+            </span>
+          </div>
+          {messages
+            .filter(({ text }) => text !== '')
+            .map(({ by, text, at }) => (
+              <div class="review-message">
+                <div class="row">
+                  <b>{escapeInvisible(by)}</b>
+                  {at !== undefined && (
+                    <span class="dim">
+                      <Time at={at} />
+                    </span>
+                  )}
+                </div>
+                <Markdown text={text} />
+              </div>
+            ))}
+          {children}
+        </div>
+      </div>
+      {mayReply && !IS_REPORT && (
+        <ReplyForm task={task} label={isAsked ? 'Your answer' : 'Reply to the agent'} onSent={goToTaskDiff} />
+      )}
+    </section>
+  );
+}
+
+export function ReplyForm(props: { readonly task: TaskName; readonly label: string; readonly onSent: OnSent }): View {
+  const { task, label, onSent } = props;
   const draft = useDraft(task);
   const { text, comments } = useStore(draft);
   const missingRoleReason = useMissingRoleReason('operator');
@@ -134,12 +119,22 @@ export function ReplyForm(props: {
           onInput={(event) => draft.edit({ text: event.currentTarget.value })}
         />
       </label>
-      {comments.map(commentAnchor).map((anchor) => (
-        <CommentEditor key={anchor} draft={draft} anchor={anchor} withQuote />
-      ))}
+      {comments.length > 0 && (
+        <ul class="review-drafts" aria-label="Line comments" tabindex={0}>
+          {comments.map((comment) => (
+            <li key={commentAnchor(comment)} class="row">
+              <span>
+                <span class="dim">{commentPlace(comment)}:</span> <Exact text={comment.text} />
+              </span>
+              <button type="button" class="more" onClick={() => draft.write(commentAnchor(comment), null)}>
+                Delete
+              </button>
+            </li>
+          ))}
+        </ul>
+      )}
       {problem !== null && <Failure problem={problem} />}
       <div class="row end">
-        {children}
         <button
           type="submit"
           class="button primary"
@@ -173,16 +168,12 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   onSent(next, message);
 }
 
-/** The text box for one line comment. With `withQuote`, it also shows the line that the comment is about. */
-export function CommentEditor({
-  draft,
-  anchor,
-  withQuote,
-}: {
-  readonly draft: Draft;
-  readonly anchor: string;
-  readonly withQuote?: true;
-}): View | null {
+function commentPlace({ path: file, side, line }: Draft['value']['comments'][number]): string {
+  return `${escapeInvisible(file)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
+}
+
+/** The text box for one line comment. */
+export function CommentEditor({ draft, anchor }: { readonly draft: Draft; readonly anchor: string }): View | null {
   const comment = useStore(draft).comments.find((one) => commentAnchor(one) === anchor);
   const input = useRef<HTMLTextAreaElement>(null);
   // Take the focus once, if the user has just opened this comment.
@@ -192,8 +183,7 @@ export function CommentEditor({
     input.current?.focus();
   });
   if (comment === undefined) return null;
-  const { side, line, quote, text } = comment;
-  const place = `${escapeInvisible(comment.path)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
+  const place = commentPlace(comment);
   return (
     <div class="review-comment">
       <div class="row">
@@ -203,17 +193,12 @@ export function CommentEditor({
           Delete
         </button>
       </div>
-      {withQuote && (
-        <code>
-          <Exact text={quote} />
-        </code>
-      )}
       <textarea
         ref={input}
         rows={2}
         aria-label={`Your comment on ${place}`}
         placeholder="What should the agent change?"
-        value={text}
+        value={comment.text}
         onInput={(event) => draft.write(anchor, event.currentTarget.value)}
       />
     </div>

@@ -37,7 +37,7 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
         <textarea name="text" rows={4} />
       </label>
       <label class="field">
-        Ids of tasks that must land first (optional)
+        Ids of tasks that must be ready first (optional)
         <input name="needs" autocomplete="off" />
       </label>
       <label class="field">
@@ -62,7 +62,7 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
 export function CancelTask({ run, task }: TaskProps): View {
   const confirm = {
     title: `Cancel ${task}?`,
-    body: 'Its agent is stopped, its change does not land, and the tasks that need it are blocked. This cannot be undone.',
+    body: 'Its agent is stopped, its change is discarded, and the tasks that need it are blocked. This cannot be undone.',
   };
   return (
     <Action
@@ -91,7 +91,7 @@ export function ApprovalSummary({ shown: { change, total, items, added, removed 
     <>
       <p>
         The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
-        is checked again, and lands on the run's branch if it passes. You accept:
+        is checked again, and is ready to land if it passes. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
       <div class="said">
@@ -120,7 +120,7 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
     if (state !== 'landed')
-      throw new Error(`Your approval was recorded, but ${task} did not land (${stateLabel(state)}). ${detail}`);
+      throw new Error(`Your approval was recorded, but ${task} is not ready (${stateLabel(state)}). ${detail}`);
   };
   return (
     <>
@@ -138,7 +138,7 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
         kind="primary"
         confirm={approval}
         run={approve}
-        done={`Approved: ${task} is on skein/${run}`}
+        done={`Approved: ${task} is ready on skein/${run}`}
       />
     </>
   );

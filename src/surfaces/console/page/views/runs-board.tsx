@@ -3,6 +3,7 @@ import {
   type Content,
   Empty,
   endpoint,
+  IS_REPORT,
   link,
   linkHere,
   Load,
@@ -64,7 +65,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
   return (
     <>
       <div class="row">
-        <Search label="Search tasks" />
+        {!IS_REPORT && <Search label="Search tasks" />}
         {selectedColumn !== undefined && (
           <a class="button" href={linkHere({ column: null })}>
             Show all columns
@@ -84,10 +85,11 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
 
 /** Renders the card of a task, or of a ticket that has no task yet. With `withRun`, the card links to its run or fleet. */
 function drawCard(
-  { run, fleet, agent, task, title, state, detail, note, since, ticket, pullRequest, label, unchecked, place }: Card,
+  { column, run, fleet, agent, task, title, state, detail, note, since, ticket, pullRequest, label, unchecked, place }: Card,
   withRun: boolean,
 ): View {
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
+  const isDismissed = column === 'not-done' && ['landed', 'held', 'needs-input'].includes(state);
   const isTruncated = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
   // Leave out what the label's badge already says.
   const remark = note.replace(/^confirmed \((.*?)\)/, '$1').replace(/^(?:confirmed;|unproven:) /, '');
@@ -96,7 +98,7 @@ function drawCard(
       <h3>{href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}</h3>
       <div class="row">
         {labelBadge({ label, place })}
-        {stateBadge({ state, place })}
+        {stateBadge({ state: isDismissed ? 'dismissed' : state, place })}
         {ticketLink(ticket)}
         {pullRequestLink(pullRequest)}
       </div>

@@ -3,6 +3,7 @@ import { ruleName } from '../../../../core/structures/plain-names.ts';
 import { Empty, endpoint, escapeInvisible, Facts, formatDuration, Notice, type Schema, type View } from '../ui.ts';
 import { ReadOnlyDiff } from './review-diff.tsx';
 import { evidenceList, labelBadge } from './runs-evidence.tsx';
+import { PickAttempt } from './runs-finish.tsx';
 import { attemptBadge, Checks, formatCost, taskHref } from './runs-labels.tsx';
 
 interface Props {
@@ -60,6 +61,7 @@ function Candidate(props: Props & { readonly rank: number | null; readonly shown
           </h2>
           {labelBadge({ label: shown.label, place: shown.outcome === 'landed' ? task.place : null })}
           {attemptBadge(shown)}
+          <PickAttempt run={run} task={task} shown={shown} />
         </div>
         <Facts of={facts} />
       </div>

@@ -5,6 +5,7 @@ import {
   endpoint,
   escapeInvisible,
   formatInteger,
+  IS_REPORT,
   link,
   Load,
   navigate,
@@ -40,6 +41,7 @@ export function NextStep(data: Run): View | null {
   if (!hasEnded && held === 0) return null;
   const tasksIn = (state: string): string => link(path`/runs/${run}`, { tab: 'list', state });
   const step = (command: string): Content => {
+    if (IS_REPORT) return <code>{command}</code>;
     if (command.startsWith('skein review'))
       return <a href={tasksIn('held')}>Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}</a>;
     if (command.startsWith('skein reply')) return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;

@@ -5,6 +5,7 @@ import { Badge, type Content, Markdown, Panel, type Schema, type Tone, type View
 import './runs-evidence.css';
 
 type Reproduction = NonNullable<Schema<'Task'>['reproduction']>;
+type Requirement = Schema<'Task'>['requirements'][number];
 
 /** `place` says whether the change is still the one that got the label. */
 interface Labelled {
@@ -46,27 +47,59 @@ export function uncheckedList(lines: readonly string[]): Content {
   );
 }
 
-/** The label of a task, its meaning, and the measurements behind it. Nothing if the task has no label. */
-export function EvidencePanel(props: Labelled & { readonly lines: readonly string[]; readonly actions?: Content }): View | null {
-  const { label, lines, actions } = props;
+const REQUIREMENTS: Readonly<Record<Requirement['status'], readonly [words: string, tone: Tone]>> = {
+  shown: ['shown by a test', 'ok'],
+  failing: ['failing', 'bad'],
+  left: ['left to you', 'review'],
+};
+
+interface SummaryProps extends Labelled {
+  /** The label in a sentence. */
+  readonly standing: string;
+  readonly lines: readonly string[];
+  readonly unchecked: readonly string[];
+  readonly requirements?: readonly Requirement[];
+}
+
+/** One line with the task's label and the first gap in its evidence. It opens to the requirements and the measurements. */
+export function EvidenceSummary(props: SummaryProps): View | null {
+  const { label, standing, lines, unchecked, requirements = [] } = props;
   if (label === null) return null;
+  const [word, , meaning] = LABELS[label];
+  const headline = [standing.replace(new RegExp(`^${word}[;:]? ?`), ''), ...unchecked].filter((part) => part !== '').join('; ');
+  const isRequirement = (line: string): boolean => requirements.some(({ text }) => line.includes(`: ${text}`));
   return (
-    <Panel title={<>Evidence {labelBadge(props)}</>} actions={actions}>
-      <p>
-        {LABELS[label][2]}
-        {isOutdated(props) && (
-          <b> The change was rebased or edited afterwards, and this evidence describes its earlier version.</b>
+    <details class="runs-summary">
+      <summary>
+        {labelBadge(props)} <span>{escapeInvisible(headline || meaning)}</span>
+      </summary>
+      <div class="stack">
+        <p>
+          {meaning}
+          {isOutdated(props) && (
+            <b> The change was rebased or edited afterwards, and this evidence describes its earlier version.</b>
+          )}
+        </p>
+        {requirements.length > 0 && (
+          <ul class="runs-evidence" aria-label="Requirements">
+            {requirements.map(({ text, status, why }) => (
+              <li>
+                <Badge tone={REQUIREMENTS[status][1]}>{REQUIREMENTS[status][0]}</Badge> {escapeInvisible(text)}{' '}
+                {why !== '' && <span class="dim">({escapeInvisible(why)})</span>}
+              </li>
+            ))}
+          </ul>
         )}
-      </p>
-      {evidenceList(lines.filter((line) => line !== '' && line !== label))}
-    </Panel>
+        {evidenceList([standing, ...lines].filter((line) => line !== '' && line !== label && !isRequirement(line)))}
+      </div>
+    </details>
   );
 }
 
-export function evidenceList(lines: readonly string[]): Content {
+export function evidenceList(lines: readonly string[], label = 'Evidence'): Content {
   return (
     lines.length > 0 && (
-      <ul class="runs-evidence" aria-label="Evidence">
+      <ul class="runs-evidence" aria-label={label}>
         {lines.map((line) => (
           <li>{escapeInvisible(line)}</li>
         ))}

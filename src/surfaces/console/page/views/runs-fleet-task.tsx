@@ -1,7 +1,6 @@
 /** The page of a task of a fleet's coding agent: its conversation and its latest change, on whichever machine the task runs. */
 import {
   Action,
-  Clipped,
   Empty,
   endpoint,
   Facts,
@@ -19,11 +18,12 @@ import {
   escapeInvisible,
 } from '../ui.ts';
 import { Diff } from './review-diff.tsx';
-import { Conversation, goToTaskDiff, ReplyButton, SentNotice } from './review-reply.tsx';
+import { Conversation, goToTaskDiff, SentNotice } from './review-reply.tsx';
 import { type Reviewed, ApprovalSummary } from './runs-actions.tsx';
-import { evidenceList, EvidencePanel, labelBadge } from './runs-evidence.tsx';
+import { evidenceList, EvidenceSummary } from './runs-evidence.tsx';
 import { formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
 import { stateBadge } from './runs-places.tsx';
+import { Workspace } from './runs-workspace.tsx';
 
 type Name = Schema<'FleetTaskName'>;
 
@@ -42,7 +42,7 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
       <PageHeader
         title={escapeInvisible(title)}
         trail={[['Runs', link('/runs')]]}
-        status={found.data && [labelBadge(found.data), stateBadge(found.data)]}
+        status={found.data && stateBadge(found.data)}
         lede={
           <>
             Task <code>{escapeInvisible(name.task)}</code> of {name.fleet}/{name.agent}
@@ -59,7 +59,6 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
             Attempts and transcript
           </a>
         )}
-        <ReplyButton task={name} />
       </PageHeader>
       {sent !== undefined && <SentNotice fleet={name.fleet} id={sent} />}
       <Load of={found}>{(task) => drawTask(name, task)}</Load>
@@ -74,11 +73,6 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
   const lines = [...(state === 'held' ? [] : [task.standing]), ...task.evidence].filter(Boolean);
   const facts = {
-    Instructions: text && (
-      <span class="runs-text">
-        <Clipped text={text} chars={600} />
-      </span>
-    ),
     Links: ticket && (
       <div class="row">
         {ticketLink(ticket)}
@@ -89,34 +83,45 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
     'Earlier work': task.label === null && evidenceList(lines),
     Cost: formatCost(task.cost),
   };
+  const diff = change !== null && (
+    <Diff
+      key={`${change} ${state}`}
+      task={name}
+      files={endpoint(`${ROUTE}/changes/{change}/files`, { ...name, change, heldFirst: state === 'held' })}
+      diffOf={(query) => endpoint(`${ROUTE}/changes/{change}/diff`, { ...name, change, ...query })}
+      actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} evidence={task} />}
+    />
+  );
+  const working = state === 'working' && (
+    <Empty title="The task is in progress">Its diff appears here when the agent has finished.</Empty>
+  );
   return (
     <>
-      {state === 'held' ? (
-        <Notice tone="review">
-          <b>A person must review this change</b>
-          <ReviewReasons reasons={needsReview} />
-        </Notice>
-      ) : (
-        state !== 'needs-input' &&
-        message !== '' && (
-          <Notice tone={stateTone(state)}>
-            <Markdown text={message} />
-          </Notice>
-        )
-      )}
-      <EvidencePanel label={task.label} place={task.place} lines={lines} />
-      <Facts of={facts} />
-      <Conversation task={name} messages={task.messages} isAsked={state === 'needs-input'} />
-      {state === 'working' && <Empty title="The task is in progress">Its diff appears here when the agent has finished.</Empty>}
-      {change !== null && (
-        <Diff
-          key={`${change} ${state}`}
+      <EvidenceSummary {...task} standing={state === 'held' ? '' : task.standing} lines={task.evidence} />
+      <Workspace change={working || diff ? [working, diff] : <Empty title="No diff" />}>
+        <Conversation
           task={name}
-          files={endpoint(`${ROUTE}/changes/{change}/files`, { ...name, change, heldFirst: state === 'held' })}
-          diffOf={(query) => endpoint(`${ROUTE}/changes/{change}/diff`, { ...name, change, ...query })}
-          actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} evidence={task} />}
-        />
-      )}
+          instructions={text || task.title}
+          messages={task.messages}
+          isAsked={state === 'needs-input'}
+          mayReply
+        >
+          {state === 'held' ? (
+            <Notice tone="review">
+              <b>A person must review this change</b>
+              <ReviewReasons reasons={needsReview} />
+            </Notice>
+          ) : (
+            state !== 'needs-input' &&
+            message !== '' && (
+              <Notice tone={stateTone(state)}>
+                <Markdown text={message} />
+              </Notice>
+            )
+          )}
+        </Conversation>
+      </Workspace>
+      <Facts of={facts} />
     </>
   );
 }

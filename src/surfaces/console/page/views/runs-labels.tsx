@@ -28,7 +28,9 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   unreadable: ['unreadable', 'bad'],
   baseline: ['checking the base', 'busy'],
   waiting: ['waiting', 'idle'],
-  ready: ['ready', 'idle'],
+  ready: ['queued', 'idle'],
+  queued: ['checking', 'busy'],
+  dismissed: ['dismissed', 'idle'],
   taking: ['collecting', 'busy'],
   vetting: ['evaluating', 'busy'],
   landed: ['done', 'ok'],
@@ -91,8 +93,12 @@ export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
   return ticket !== null && <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>;
 }
 
-export function attemptBadge({ outcome, role }: Schema<'TaskAttempt'>): View {
-  return badge(outcome === 'landed' ? 'accepted' : role === 'reproduction' && outcome === 'refused' ? 'not-usable' : outcome);
+export function attemptState({ outcome, role }: Schema<'TaskAttempt'>): string {
+  return outcome === 'landed' ? 'accepted' : role === 'reproduction' && outcome === 'refused' ? 'not-usable' : outcome;
+}
+
+export function attemptBadge(attempt: Schema<'TaskAttempt'>): View {
+  return badge(attemptState(attempt));
 }
 
 export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'ReviewReason'>[] }): View {

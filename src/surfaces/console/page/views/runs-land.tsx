@@ -1,4 +1,4 @@
-/** The button and the dialog that bring a run's commits to the branch that the user has checked out. */
+/** The button and the dialog that bring the commits of a run or a task to the branch that the user has checked out. */
 import {
   Action,
   endpoint,
@@ -15,20 +15,30 @@ import {
 } from '../ui.ts';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 
-export function Land({ run, branch: runBranch, landed, onlyOnRunBranch }: Schema<'Run'>): View {
+/** With `task`, it lands only that task, with its follow-ups and the tasks that it needs. */
+export function Land(props: {
+  readonly run: string;
+  readonly task?: string;
+  readonly isReady: boolean;
+  readonly disabled?: string | false;
+}): View {
+  const { run, task, isReady, disabled } = props;
   const land = async (_: string, { plan }: Readonly<Record<string, string>>): Promise<Schema<'LandedRun'>> => {
     if (plan === undefined) throw new Error('There is no plan to land.');
-    return post('/runs/{run}/land', { run }, { plan });
+    return post('/runs/{run}/land', { run }, { plan, task });
   };
   const result = ({ branch, to, notes }: Schema<'LandedRun'>): string =>
     [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
-  const confirm = { title: `Land run ${run} on your branch?`, body: <LandingPlan run={run} runBranch={runBranch} /> };
+  const confirm = {
+    title: `Land ${task === undefined ? `run ${run}` : escapeInvisible(task)} on your branch?`,
+    body: <LandingPlan run={run} task={task} />,
+  };
   return (
     <Action
       label="Land…"
       role="approver"
-      kind={onlyOnRunBranch > 0 ? 'primary' : undefined}
-      disabled={landed === 0 && `No task is on ${runBranch} yet.`}
+      kind={isReady ? 'primary' : undefined}
+      disabled={disabled}
       confirm={confirm}
       run={land}
       done={result}
@@ -40,8 +50,9 @@ export function Land({ run, branch: runBranch, landed, onlyOnRunBranch }: Schema
  * Shows what landing would do. `plan` identifies this plan, and is submitted with the dialog, so that the server refuses to land
  * if the plan has changed. It is null if there is nothing to land.
  */
-function LandingPlan({ run, runBranch }: { readonly run: string; readonly runBranch: string }): View {
-  const found = useData(endpoint('/runs/{run}/landing', { run }));
+function LandingPlan({ run, task: only }: { readonly run: string; readonly task: string | undefined }): View {
+  const runBranch = `skein/${run}`;
+  const found = useData(endpoint('/runs/{run}/landing', { run, task: only }));
   const show = ({ plan, branch, how, from, to, changes, notes, unfinished }: Schema<'LandingPlan'>): View => {
     const yours = <code>{escapeInvisible(branch)}</code>;
     if (plan === null) return <p>{yours} already contains these changes.</p>;

@@ -3,7 +3,6 @@ import { Exact } from '../components/exact.tsx';
 import { Empty, endpoint, escapeInvisible, Load, Notice, plural, type Schema, useLive, type View } from '../ui.ts';
 import { useDraft } from './review-drafts.ts';
 import { DiffTable } from './review-lines.tsx';
-import { ReplyButton } from './review-reply.tsx';
 import type { TaskName } from './runs-labels.tsx';
 
 interface Props {
@@ -26,7 +25,6 @@ export function LiveDiff({ which, replyTo }: Props): View {
           <span>
             <b>{plural(files.length + more, 'file')} so far.</b> The agent is still working, and nothing has been checked.
           </span>
-          <ReplyButton task={replyTo} forComments />
         </div>
         <div class="stack">
           {note !== null && <Notice>{escapeInvisible(note)}</Notice>}

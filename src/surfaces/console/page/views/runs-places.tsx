@@ -1,12 +1,13 @@
 /** Says where finished work is: on the run's own branch, or on the user's. */
+import { exitText } from '../../../../core/structures/plain-names.ts';
 import { Badge, type Content, type Schema, type Tone, type View, escapeInvisible, formatInteger } from '../ui.ts';
 import { badge } from './runs-labels.tsx';
 
 type Place = Schema<'TaskPlace'>;
 
 const PLACES: Readonly<Record<Place['kind'], readonly [words: string, tone: Tone]>> = {
-  'run-branch': ['on', 'idle'],
-  'user-branch': ['on', 'ok'],
+  'run-branch': ['ready on', 'review'],
+  'user-branch': ['landed on', 'ok'],
   reverted: ['reverted on', 'bad'],
   missing: ['no longer on', 'bad'],
 };
@@ -26,8 +27,8 @@ export function stateBadge({ state, place }: { readonly state: string; readonly 
 export function placeText({ kind, branch }: Place): string {
   const name = escapeInvisible(branch);
   return {
-    'run-branch': `On the run's branch ${name}. Your checked-out branch does not have it.`,
-    'user-branch': `On your branch ${name}.`,
+    'run-branch': `Ready on ${name}. Your checked-out branch does not have it.`,
+    'user-branch': `Landed on your branch ${name}.`,
     reverted: `It was on your branch ${name}, and has been reverted there.`,
     missing: `Neither ${name} nor your checked-out branch has it any more.`,
   }[kind];
@@ -42,18 +43,18 @@ export function placeBadges({
   return [
     onlyOnRunBranch > 0 && (
       <Badge>
-        {formatInteger(onlyOnRunBranch)} on skein/{run}
+        {formatInteger(onlyOnRunBranch)} ready on skein/{run}
       </Badge>
     ),
     landedOn !== null && (
       <Badge tone="ok">
-        {formatInteger(landedOn.tasks)} on {escapeInvisible(landedOn.branch)}
+        {formatInteger(landedOn.tasks)} landed on {escapeInvisible(landedOn.branch)}
       </Badge>
     ),
   ];
 }
 
 /** How a run ended. Its `status` is the CLI's sentence, in which "landed" means the run's branch. */
-export function runStatusText({ status, branch }: Schema<'Run'>): string {
-  return status.replace(/^all (?:remaining )?tasks landed/, (words) => `${words} on ${branch}`);
+export function runStatusText({ status }: Schema<'Run'>): string {
+  return exitText(status);
 }

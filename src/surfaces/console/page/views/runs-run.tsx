@@ -4,6 +4,7 @@ import {
   Empty,
   endpoint,
   Graph,
+  IS_REPORT,
   link,
   linkHere,
   Load,
@@ -30,7 +31,7 @@ import {
 import { AddTask } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
 import { NextStep } from './runs-continue.tsx';
-import { labelBadge } from './runs-evidence.tsx';
+import { evidenceList, labelBadge } from './runs-evidence.tsx';
 import { badge, Checks, formatCost, stateLabel, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
 import { Land } from './runs-land.tsx';
 import { placeBadges, stateBadge } from './runs-places.tsx';
@@ -66,7 +67,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       {branchAndAgents}
     </>
   );
-  const body = ({ alerts, states, baseline, pullRequests }: Run): View => {
+  const body = ({ alerts, states, baseline, pullRequests, findings, notes }: Run): View => {
     const Tasks = tab === 'list' ? TaskList : TaskGraph;
     const options = Object.entries(states).map(
       ([name, count]) => [name, `${stateLabel(name)} (${formatInteger(count)})`] as const,
@@ -84,7 +85,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
           <Board run={run} empty={NO_TASKS} />
         ) : (
           <>
-            <div class="row">
+            <div class="row" hidden={IS_REPORT}>
               <Search label="Search tasks" />
               <Select label="State" param="state" options={[['', 'Any'], ...options]} />
               {around !== undefined && (
@@ -96,6 +97,18 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
             <Tasks run={run} filter={{ state, search, around }} />
           </>
         )}
+        {findings.length > 0 && (
+          <Panel title="Findings">
+            <ul class="runs-evidence">
+              {findings.map(({ kind, title, show }) => (
+                <li>
+                  <b>{escapeInvisible(kind)}:</b> {escapeInvisible(title)} <code class="dim">{escapeInvisible(show)}</code>
+                </li>
+              ))}
+            </ul>
+          </Panel>
+        )}
+        {notes.length > 0 && <Panel title="Notes">{evidenceList(notes, 'Notes')}</Panel>}
         {baseline.length > 0 && (
           <Panel title="Checks before any change">
             <Checks verdicts={baseline} />
@@ -108,14 +121,18 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
     <>
       <PageHeader
         title={`Run ${run}`}
-        trail={[['Runs', link('/runs')]]}
+        trail={IS_REPORT ? [] : [['Runs', link('/runs')]]}
         status={data && [badge(data.phase), placeBadges(data)]}
         lede={lede}
       >
         {data && (
           <>
             <AddTask run={run} phase={data.phase} />
-            <Land {...data} />
+            <Land
+              run={run}
+              isReady={data.onlyOnRunBranch > 0}
+              disabled={data.landed === 0 && `No task is on ${data.branch} yet.`}
+            />
           </>
         )}
       </PageHeader>
@@ -125,7 +142,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
 }
 
 /** The key figures at the top of the page. `columns` has the number of tasks in each column of the board. */
-function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
+function runStats({ run, tasks, columns, cost, tokens }: Run): Stat[] {
   const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
     label,
     value: formatInteger(columns[column]),
@@ -136,7 +153,7 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Done', 'done'), ...limitProgress(landed, tasks, formatInteger) },
+    { ...counter('Done', 'done'), ...limitProgress(columns.done, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),

@@ -4,17 +4,18 @@
  */
 import { ruleName } from '../../../../core/structures/plain-names.ts';
 import {
-  Clipped,
   type Column,
   type Content,
   Empty,
   endpoint,
   Facts,
   formatDuration,
+  IS_REPORT,
   link,
   linkHere,
   Load,
   Markdown,
+  navigate,
   Notice,
   PageHeader,
   Panel,
@@ -32,13 +33,15 @@ import {
 } from '../ui.ts';
 import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
-import { Conversation, ReplyButton } from './review-reply.tsx';
+import { Conversation } from './review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { Candidates } from './runs-candidates.tsx';
 import { RetryTask, StoppedRun } from './runs-continue.tsx';
-import { Disagreement, evidenceList, EvidencePanel, labelBadge, ReproductionTests } from './runs-evidence.tsx';
+import { Disagreement, evidenceList, EvidenceSummary, labelBadge, ReproductionTests } from './runs-evidence.tsx';
 import {
   attemptBadge,
+  attemptState,
+  stateLabel,
   Checks,
   formatCost,
   pullRequestLink,
@@ -47,16 +50,18 @@ import {
   taskLink,
   stateTone,
 } from './runs-labels.tsx';
+import { DismissTask, OpenPullRequest, PickAttempt } from './runs-finish.tsx';
+import { Land } from './runs-land.tsx';
 import { LiveDiff } from './runs-live-diff.tsx';
 import { placeText, stateBadge } from './runs-places.tsx';
 import { Transcript } from './runs-transcript.tsx';
+import { Workspace } from './runs-workspace.tsx';
 
 type Task = Schema<'Task'>;
 type Attempt = Schema<'TaskAttempt'>;
 
-const NEXT_STEPS: Readonly<Record<string, string>> = {
-  open: 'The attempts below show why. You can retry the task, with a hint for its agent.',
-};
+/** The states in which an unfinished task of a live run waits for a person. */
+const SETTLED: readonly string[] = ['held', 'needs-input', 'open', 'failed', 'blocked'];
 
 const COLUMNS: readonly Column<Attempt>[] = [
   { title: 'Attempt', cell: ({ attempt }: Attempt) => <span class="nowrap">Attempt {attempt}</span> },
@@ -85,96 +90,113 @@ const COLUMNS: readonly Column<Attempt>[] = [
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
   const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id }));
   const { data } = found;
-  // If a fleet started this run, send replies to the fleet's task, so that the fleet's budget applies.
-  const name = data?.fleetTask ?? { run, task: id };
-  const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
   const isComparing = query['view'] === 'candidates';
   const trail = [
-    ['Runs', link('/runs')],
-    [`Run ${run}`, link(path`/runs/${run}`)],
+    ...(IS_REPORT ? [] : [['Runs', link('/runs')] as const]),
+    [`Run ${run}`, link(path`/runs/${run}`)] as const,
     ...(isComparing ? [[id, taskLink(run, id)] as const] : []),
-  ] as const;
+  ];
   const body = (task: Task): View => {
-    const { attempts, reproduction, candidates } = task;
+    const { attempts, reproduction } = task;
     if (isComparing) return <Candidates run={run} task={task} />;
-    const compare = candidates !== null && (
-      <a class="button" href={taskHref({ run, task: id }, { view: 'candidates' })}>
-        Compare {candidates.items.length} candidates
-      </a>
-    );
     const isDisputed = task.state === 'held' && task.needsReview.some(({ kind }) => kind === 'reproduction');
-    const selectedAttempt = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
+    const selected = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
+    const change =
+      selected === undefined ? (
+        <Empty title="No agent has worked on this task" />
+      ) : (
+        <AttemptView key={`${id} ${selected.attempt}`} run={run} task={task} attempt={selected} />
+      );
     return (
       <>
-        <TaskStatusNotice run={run} task={task} />
-        <StoppedRun run={run} task={task} />
-        <EvidencePanel label={task.label} place={task.place} lines={[task.standing, ...task.evidence]} actions={compare} />
-        {task.label === null && compare && <div class="row">{compare}</div>}
-        <Facts of={taskFacts(run, task)} />
-        <Conversation task={name} messages={task.messages} isAsked={task.state === 'needs-input'} />
+        <EvidenceSummary {...task} lines={task.evidence} />
+        <Workspace change={change}>
+          <Conversation
+            // If a fleet started this run, send replies to the fleet's task, so that the fleet's budget applies.
+            task={task.fleetTask ?? { run, task: id }}
+            instructions={task.text || task.title}
+            messages={withLastWords(task)}
+            isAsked={task.state === 'needs-input'}
+            mayReply={task.cancelledBy === null}
+          >
+            <TaskStatusNotice run={run} task={task} />
+            <StoppedRun run={run} task={task} />
+          </Conversation>
+        </Workspace>
         {isDisputed && reproduction !== null && <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />}
-        <div class="columns">
-          <Table
-            label="Attempts"
-            rows={attempts.toSorted((a, b) => a.attempt - b.attempt)}
-            columns={COLUMNS}
-            href={({ attempt }: Attempt) => linkHere({ attempt })}
-            isCurrent={(one: Attempt) => one === selectedAttempt}
-            empty={<Empty title="No agent has worked on this task" />}
-          />
-          {selectedAttempt && renderVerdict(selectedAttempt, selectedAttempt.outcome !== task.state)}
-        </div>
-        {selectedAttempt && (
-          <AttemptView key={`${id} ${selectedAttempt.attempt}`} run={run} task={task} attempt={selectedAttempt} />
+        {selected && (
+          <div class="columns">
+            <Table
+              label="Attempts"
+              rows={attempts.toSorted((a, b) => a.attempt - b.attempt)}
+              columns={COLUMNS}
+              href={({ attempt }: Attempt) => linkHere({ attempt })}
+              isCurrent={(one: Attempt) => one === selected}
+            />
+            {renderVerdict(selected, selected.outcome !== task.state)}
+          </div>
         )}
+        <Facts of={taskFacts(run, task)} />
       </>
     );
   };
   return (
     <>
-      <PageHeader
-        title={escapeInvisible(data?.title ?? id)}
-        trail={trail}
-        status={data && [labelBadge(data), stateBadge(data)]}
-        lede={
-          <>
-            Task <code>{id}</code>
-          </>
-        }
-      >
-        <a class="button" href={link(path`/runs/${run}`, { around: id })}>
-          Show in graph
-        </a>
-        {data?.cancelledBy === null && <ReplyButton task={name} />}
-        {data && <RetryTask run={run} task={data} />}
-        {mayCancel && <CancelTask run={run} task={id} />}
+      <PageHeader title={escapeInvisible(data?.title ?? id)} trail={trail} status={data && taskBadge(data)}>
+        {data?.candidates != null && !isComparing && (
+          <a class="button" href={taskHref({ run, task: id }, { view: 'candidates' })}>
+            Compare {data.candidates.items.length} candidates
+          </a>
+        )}
+        {data && <TaskActions run={run} task={data} />}
       </PageHeader>
       <Load of={found}>{body}</Load>
     </>
   );
 }
 
-/**
- * Explains the task's state.
- */
-function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: Task }): View | null {
-  const { state, detail, needsReview, place, notes } = task;
-  const where = place && (
+function taskBadge(task: Task): View {
+  return stateBadge(task.isDismissed && task.place?.kind !== 'user-branch' ? { state: 'dismissed', place: null } : task);
+}
+
+/** A fleet delivers the work of its own tasks. */
+function TaskActions({ run, task }: { readonly run: string; readonly task: Task }): View {
+  const { id, state, live, place, cancelledBy, fleetTask, isDismissed, pullRequest } = task;
+  const isReady = place?.kind === 'run-branch' && fleetTask === null;
+  const isWaiting = isReady || (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
+  return (
     <>
-      {placeText(place)}{' '}
-      {place.kind === 'run-branch' && task.fleetTask === null && <a href={link(path`/runs/${run}`)}>Open the run to land it</a>}
+      {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && <CancelTask run={run} task={id} />}
+      {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={id} />}
+      <RetryTask run={run} task={task} />
+      {isReady && <OpenPullRequest run={run} task={id} isUpdate={pullRequest !== null} />}
+      {isReady && <Land run={run} task={id} isReady={pullRequest === null && !isDismissed} />}
     </>
   );
-  const toDiff = (
-    <button type="button" class="button" onClick={showAttempt}>
-      Go to the diff
-    </button>
-  );
+}
+
+/** The task's messages, followed by what its agent said last, unless that was a question. */
+function withLastWords({ messages, attempts }: Task): Parameters<typeof Conversation>[0]['messages'] {
+  const { agent = '', said = '', outcome } = attempts.at(-1) ?? {};
+  return outcome === 'asked' || outcome === 'continued' ? messages : [...messages, { by: agent, text: said }];
+}
+
+/** Explains the task's state. */
+function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: Task }): View | null {
+  const { state, detail, needsReview, place, notes, followUp, pullRequest } = task;
   const lines: Content[] =
     state === 'held'
-      ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />, toDiff]
-      : [where, escapeInvisible(detail), NEXT_STEPS[state] ?? ''].filter(Boolean);
+      ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
+      : [place && placeText(place), state !== 'needs-input' && escapeInvisible(detail), pullRequestLink(pullRequest)].filter(
+          Boolean,
+        );
   lines.push(...notes.map((note) => escapeInvisible(note)));
+  if (followUp !== null)
+    lines.push(
+      <>
+        The work continues in <a href={taskLink(run, followUp)}>{followUp}</a>, which lands with it.
+      </>,
+    );
   if (lines.length === 0) return null;
   return (
     <Notice tone={stateTone(state)}>
@@ -187,22 +209,12 @@ function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: 
   );
 }
 
-/** The diff and its Approve button are below the evidence, which is several screens down on a phone. */
-function showAttempt(): void {
-  const tabs = document.querySelector('nav[aria-label=Attempt]');
-  tabs?.scrollIntoView();
-  tabs?.querySelector('a')?.focus({ preventScroll: true });
-}
-
-function taskFacts(
-  run: string,
-  { text, needs, files, addedBy, cancelledBy, followUp, fleetTask, pullRequest }: Task,
-): Record<string, Content> {
+function taskFacts(run: string, { id, needs, files, addedBy, cancelledBy, fleetTask }: Task): Record<string, Content> {
   return {
-    Instructions: text && (
-      <span class="runs-text">
-        <Clipped text={text} chars={600} />
-      </span>
+    Id: (
+      <>
+        <code>{id}</code> {!IS_REPORT && <a href={link(path`/runs/${run}`, { around: id })}>Show in graph</a>}
+      </>
     ),
     Needs:
       needs.length > 0 &&
@@ -213,13 +225,11 @@ function taskFacts(
         </>
       )),
     Files: files.length > 0 && <code>{escapeInvisible(files.join(', '))}</code>,
-    'Continued in': followUp !== null && <a href={taskLink(run, followUp)}>{followUp}</a>,
     'Task of': fleetTask && (
       <a href={taskHref(fleetTask)}>
         {fleetTask.fleet}/{fleetTask.agent}
       </a>
     ),
-    Published: pullRequestLink(pullRequest),
     'Added by': addedBy,
     'Cancelled by': cancelledBy,
   };
@@ -228,11 +238,13 @@ function taskFacts(
 /**
  * The result of an attempt: the rules that its change broke (`violations`), its check results, the failure text that the next
  * attempt is given, and the agent's last message and decisions. Null if it has none of these. Without `withEvidence`, the
- * task's own panel shows the evidence.
+ * task's own summary shows the evidence.
  */
 function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
-  const { attempt, verdicts, violations, failure, said, decisions, evidence } = shown;
+  const { attempt, verdicts, violations, failure, decisions, evidence } = shown;
   const lines = withEvidence ? evidence : [];
+  // The conversation has the last words of the chosen attempt.
+  const said = withEvidence ? shown.said : '';
   if (violations.length + verdicts.length + lines.length + decisions.length === 0 && failure + said === '') return null;
   return (
     <Panel title={`Verdict of attempt ${attempt}`} actions={withEvidence && labelBadge(shown)}>
@@ -289,20 +301,37 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       </Empty>
     ) : (
       <Diff
+        // The commit and its marks change when the evidence arrives.
+        key={`${outcome} ${attempt.evidence.join()}`}
         task={task.fleetTask ?? { run, task: task.id }}
         hasWholeFiles
         files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...attemptParams, heldFirst: outcome === 'held' })}
         diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, ...query })}
         actions={(shown) =>
-          outcome === 'held' && (
+          outcome === 'held' ? (
             <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
+          ) : (
+            <PickAttempt run={run} task={task} shown={attempt} />
           )
         }
       />
     );
   return (
     <>
-      <Tabs label="Attempt" tabs={tabs} current={tab} />
+      <div class="workspace-tabs">
+        <Tabs label="Attempt" tabs={tabs} current={tab} />
+        {task.attempts.length > 1 && (
+          <select aria-label="Shown attempt" onChange={(event) => navigate(linkHere({ attempt: event.currentTarget.value }))}>
+            {task.attempts
+              .toSorted((a, b) => a.attempt - b.attempt)
+              .map((one) => (
+                <option key={one.attempt} value={one.attempt} selected={one.attempt === attempt.attempt}>
+                  Attempt {one.attempt}: {stateLabel(attemptState(one))}
+                </option>
+              ))}
+          </select>
+        )}
+      </div>
       {tab === 'diff' ? (
         diff
       ) : (

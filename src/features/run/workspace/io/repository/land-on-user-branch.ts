@@ -102,8 +102,8 @@ export async function planLand(
   if (missing.length > 0)
     return refuse(
       'unknown-task',
-      `not landed in run ${run}: ${missing.join(', ')}`,
-      `git log ${runBranchName} shows what has landed`,
+      `not ready in run ${run}: ${missing.join(', ')}`,
+      `git log ${runBranchName} shows what is ready`,
     );
   // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
   const branchCommits = await history.since(head);

@@ -47,8 +47,16 @@ export function derivedCommitMatcher(commits: readonly LoggedCommit[]): (origina
     );
 }
 
-/** Counts the commits on the run's branch that no other branch contains, either as they are or in rewritten form. */
-export async function unlandedCommits(io: GitIo, top: string, run: string): Promise<number> {
+/**
+ * Counts the commits on the run's branch that no other branch contains, either as they are or in rewritten form. Those of the
+ * `ignored` tasks do not count.
+ */
+export async function unlandedCommits(
+  io: GitIo,
+  top: string,
+  run: string,
+  ignored: ReadonlySet<string> = new Set(),
+): Promise<number> {
   const repository = await repositoryAt(io, top);
   const tip = await readRef(io, repository, runBranchRef(run));
   if (tip === null) return 0;
@@ -58,5 +66,5 @@ export async function unlandedCommits(io: GitIo, top: string, run: string): Prom
   const isLanded = derivedCommitMatcher(
     await readLog(io, repository, ['--grep=Skein-Task: ', '--exclude=skein/*', '--branches', '--remotes', `^${base}`]),
   );
-  return own.filter((commit) => !isLanded(commit)).length;
+  return own.filter((commit) => !isLanded(commit) && !parseLanding(commit).some(({ task }) => ignored.has(task))).length;
 }

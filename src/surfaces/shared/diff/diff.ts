@@ -4,7 +4,7 @@
  */
 import type { StructuredPatch, StructuredPatchHunk } from 'diff';
 import { parsePatch } from 'diff/lib/patch/parse.js';
-import { type DiffMark, lineMark } from '../shared/diff-marks.ts';
+import { type DiffMark, lineMark } from '../diff-marks.ts';
 import { type Line, pairLines, type Row, type Side, unmarked } from './diff-pairs.ts';
 
 export type { Row, Side };

@@ -3,7 +3,7 @@
  * that differ. The running time is linear in the number of lines. Pure.
  */
 import { diffArrays } from 'diff/lib/diff/array.js';
-import type { LineMark } from '../shared/diff-marks.ts';
+import type { LineMark } from '../diff-marks.ts';
 
 /** The old or the new line of a row, with its line number. */
 export interface Side {

@@ -2,7 +2,7 @@
  * Converts one page of a file's patch to side-by-side rows. Only the lines of that page are paired, so a large file costs little
  * more than a small one. The two *sides* are the old file (`before`) and the new file (`after`).
  */
-import type { DiffMark } from '../shared/diff-marks.ts';
+import type { DiffMark } from '../diff-marks.ts';
 import { WINDOW_LINES } from './diff-pairs.ts';
 import { type FileDiff, type Row, hunkRows } from './diff.ts';
 

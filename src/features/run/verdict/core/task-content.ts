@@ -1,0 +1,70 @@
+/** What a finished or held task would bring to the user's branch, and the label of that change. */
+import type { work } from '../../../../core/contracts/index.ts';
+import { evidenceLabel } from './evidence-label.ts';
+import { uncheckedLines } from './evidence-text.ts';
+
+export interface TaskContent extends work.CommitContent {
+  readonly files: readonly (work.FileChange & { readonly isReproduction?: true })[];
+}
+
+interface FileList {
+  readonly files: readonly { readonly path: string; readonly isReproduction?: true }[];
+  readonly filesTotal: number;
+}
+
+export interface Labelled {
+  /** Null if there is no change that has passed the checks. */
+  readonly label: work.EvidenceLabel | null;
+  readonly unchecked: string[];
+}
+
+/** Describes the commit of a finished or held task, and returns null for any other. */
+export function taskContent(task: work.TaskRecord): TaskContent | null {
+  const attempt = chosenAttempt(task);
+  if (attempt === undefined) return null;
+  const tests = addedTests(task);
+  const content = task.content ?? contentOfAttempts(attempt, task.state === 'landed' ? tests : []);
+  const paths = new Set(tests.map(({ path }) => path));
+  const files = content.files.map((file) => (paths.has(file.path) ? { ...file, isReproduction: true as const } : file));
+  return { ...content, commit: task.merge === undefined ? (task.commit ?? content.commit) : content.commit, files };
+}
+
+/** The files of the task's reproduction, if it is part of the task's commit. */
+export function addedTests(task: work.TaskRecord): readonly work.FileChange[] {
+  const isAdded = task.evidence?.reproduction?.status === 'passes' && chosenAttempt(task)?.withoutReproduction === undefined;
+  return isAdded ? (task.attempts.findLast(({ outcome }) => outcome === 'reproduced')?.files ?? []) : [];
+}
+
+/** Names the first `max` files, and those of the reproduction in any case. */
+export function fileListText({ files, filesTotal }: FileList, max: number = Infinity): string {
+  const shown = files.filter(({ isReproduction }, at) => at < max || isReproduction);
+  const names = shown.map(({ path, isReproduction }) => (isReproduction ? `${path} (reproduction)` : path));
+  return names.join(', ') + (filesTotal > shown.length ? ` and ${filesTotal - shown.length} more` : '');
+}
+
+/** Only a finished or held task has a label. Without an evidence record, as in a run of 0.3.0, it is at most `verified`. */
+export function taskLabel({ state, evidence, verifiedBy = [], merge, verdicts }: work.TaskRecord): Labelled {
+  if (state !== 'landed' && state !== 'held') return { label: null, unchecked: [] };
+  const notRun = verdicts.filter(({ status }) => status === 'unavailable').map(({ check }) => `the check ${check} could not run`);
+  return {
+    label: evidence?.label ?? evidenceLabel(verifiedBy, undefined),
+    unchecked: [...notRun, ...(merge === undefined ? uncheckedLines(evidence) : [])],
+  };
+}
+
+function chosenAttempt({ state, attempts }: work.TaskRecord): work.AttemptRecord | undefined {
+  return state === 'landed' || state === 'held' ? attempts.findLast(({ outcome }) => outcome === state) : undefined;
+}
+
+/** For a merge, and for a task of 0.4.0, whose record does not describe its commit. */
+function contentOfAttempts(attempt: work.AttemptRecord, tests: readonly work.FileChange[]): work.CommitContent {
+  const further = tests.filter(({ path }) => !attempt.files.some((file) => file.path === path));
+  const all = [...attempt.files, ...tests];
+  return {
+    commit: attempt.change ?? '',
+    files: [...attempt.files, ...further],
+    filesTotal: attempt.filesTotal + further.length,
+    added: all.reduce((sum, { added }) => sum + added, 0),
+    removed: all.reduce((sum, { removed }) => sum + removed, 0),
+  };
+}

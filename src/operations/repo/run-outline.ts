@@ -1,0 +1,132 @@
+/** The little that lists of runs and of tasks need to know about one run. It is cached once the run has ended. */
+import type { work } from '../../core/contracts/index.ts';
+import { taskDetailText } from '../../core/structures/plain-names.ts';
+import { readCaller } from '../../features/run/caller.ts';
+import { readRunLedger } from '../../features/run/delivery/deliveries.ts';
+import { dismissedTasks, newestTasks, originalId } from '../../features/run/delivery/dismissals.ts';
+import type { FinishedWork } from '../../features/run/delivery/ready-tasks.ts';
+import { runCost } from '../../features/run/projection.ts';
+import type { RunRow, RunView } from '../../features/run/types.ts';
+import { type Labelled, taskContent, taskLabel } from '../../features/run/verdict/evidence-display.ts';
+import type { Places } from '../../runtime/embedded/index.ts';
+
+/**
+ * What a task needs: an answer (`question`), a review (`change`), another try (`failed`), or to be landed (`ready`). A task that is
+ * `working` needs nobody, and neither does one that is `dismissed`, or `closed` because it was cancelled.
+ */
+export type TaskKind = 'question' | 'change' | 'failed' | 'ready' | 'working' | 'dismissed' | 'closed';
+
+/** A task together with its follow-ups. */
+export interface TaskOutline extends Labelled {
+  readonly kind: TaskKind;
+  readonly run: string;
+  /** The id that commands take: that of the newest follow-up, unless the work is finished. */
+  readonly task: string;
+  readonly original: string;
+  /** The task or follow-up that the other fields describe. */
+  readonly latest: string;
+  readonly identity: string | null;
+  readonly title: string;
+  readonly state: work.TaskState;
+  readonly agent: string;
+  readonly attempt: number;
+  /** The question, the reasons for review, or why the task has failed. */
+  readonly detail: string;
+  readonly reasons: readonly work.ReviewReason[];
+  /** The commit that a decision names. */
+  readonly change: string | null;
+  readonly filesTotal: number;
+  readonly since: number;
+  /** For the run of a fleet's coding task, the id by which the fleet knows it. */
+  readonly runId?: string;
+}
+
+export interface RunOutline {
+  readonly row: RunRow;
+  readonly tasks: readonly TaskOutline[];
+  readonly finished: FinishedWork;
+}
+
+export async function outlineRun(
+  { repository, places }: { readonly repository: string; readonly places: Places },
+  view: RunView,
+  { version, isLive }: { readonly version: string; readonly isLive: boolean },
+): Promise<RunOutline> {
+  const { spec, phase, reason, startedAt, landed } = view.run;
+  const { run } = spec;
+  const row: RunRow = {
+    run,
+    phase: phase === 'finished' || phase === 'stopped' || isLive ? phase : 'interrupted',
+    reason,
+    startedAt,
+    tasks: view.tasks.length,
+    landed,
+    branch: `skein/${run}`,
+    cost: runCost(view),
+  };
+  const dismissed = await dismissedTasks(repository, view);
+  const runId = readCaller(places, run)?.id;
+  const byId = new Map(view.tasks.map((task) => [task.spec.id, task]));
+  const lastWork = newestTasks(view.tasks.filter(({ state, merge }) => state === 'landed' && merge === undefined));
+  const tasks = [...newestTasks(view.tasks)].map(([id, newest]): TaskOutline => {
+    // A cancelled follow-up leaves the work that was finished before it.
+    const isFinished = newest.state === 'landed' || newest.cancelledBy !== undefined;
+    const task = (isFinished ? lastWork.get(id) : undefined) ?? newest;
+    const kind = dismissed.has(id) ? 'dismissed' : kindOf(task, isLive, byId);
+    const { agent = '', fence = 0, change = null, endedAt, startedAt: began = startedAt } = task.attempts.at(-1) ?? {};
+    return {
+      kind,
+      run,
+      task: kind === 'ready' ? id : task.spec.id,
+      original: id,
+      latest: task.spec.id,
+      identity: byId.get(id)!.spec.identity ?? null,
+      title: task.spec.title,
+      state: task.state,
+      agent,
+      attempt: fence,
+      detail: detailOf(task, kind, view),
+      reasons: task.needsReview ?? [],
+      change,
+      filesTotal: taskContent(task)?.filesTotal ?? 0,
+      since: endedAt ?? began,
+      ...taskLabel(task),
+      ...(runId === undefined ? {} : { runId }),
+    };
+  });
+  const done = view.tasks.filter(({ state }) => state === 'landed');
+  const contents = done.map((task) => taskContent(task));
+  const knowsPaths = contents.every((content) => content !== null && content.files.length === content.filesTotal);
+  const finished: FinishedWork = {
+    run,
+    version,
+    startedAt,
+    base: spec.base,
+    baseBranch: spec.baseBranch ?? null,
+    hasPullRequests: (await readRunLedger(repository, run, startedAt)).urls.size > 0,
+    tasks: done.map((task) => ({ id: task.spec.id, original: originalId(task), commit: task.commit! })),
+    paths: knowsPaths ? contents.flatMap((content) => content!.files.map(({ path }) => path)) : null,
+  };
+  return { row, tasks, finished };
+}
+
+function kindOf(task: work.TaskRecord, isLive: boolean, all: ReadonlyMap<string, work.TaskRecord>): TaskKind {
+  const { state, spec, cancelledBy } = task;
+  if (cancelledBy !== undefined) return 'closed';
+  if (state === 'landed') return 'ready';
+  if (state === 'held') return 'change';
+  if (state === 'needs-input') return 'question';
+  // Nobody asked for a task that a goal has found.
+  if (state === 'open' || state === 'failed') return spec.given ? 'failed' : 'closed';
+  if (isLive || spec.needs.some((id) => all.get(id)?.state !== 'landed')) return 'working';
+  return spec.given ? 'failed' : 'closed';
+}
+
+function detailOf(task: work.TaskRecord, kind: TaskKind, { run }: RunView): string {
+  if (kind === 'question') return task.messages!.at(-1)!.text;
+  if (kind === 'change') return (task.needsReview ?? []).map((reason) => `${reason.kind}: ${reason.detail}`).join('\n');
+  if (kind !== 'failed') return '';
+  if (task.state === 'open' || task.state === 'failed') return taskDetailText(task.detail);
+  if (run.endedAt === null) return 'the process of its run died';
+  return ['its run stopped before it was finished', run.detail].filter((part) => part !== '').join(': ');
+}

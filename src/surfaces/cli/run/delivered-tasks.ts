@@ -1,0 +1,24 @@
+/** Resolves the arguments `[run] [task...]` of `skein land` and `skein pr`. */
+import { withRelatedTasks } from '../../../features/run/delivery/task-selection.ts';
+import type { Runs } from '../../../operations/repo/index.ts';
+import { chosenRun, runNumber } from '../../../operations/run-names.ts';
+import { unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { namedTasks } from '../../shared/held-tasks.ts';
+import type { Surface } from '../../shared/surface.ts';
+import { askWhichTask } from './chosen-task.ts';
+
+/**
+ * `ids` is empty for the whole run. After a run's number, it has exactly the named tasks. Without one, `withRelated` adds their
+ * follow-ups and what they need.
+ */
+export async function tasksToDeliver(
+  runs: Runs,
+  { words }: Parsed,
+  surface: Surface,
+  withRelated = true,
+): Promise<{ readonly run: string; readonly ids: readonly string[] }> {
+  if (words.length === 0 || runNumber(words[0]!).ok) return { run: unwrap(await chosenRun(runs, words[0])), ids: words.slice(1) };
+  const { run, view, ids } = unwrap(await namedTasks(runs, words, { kinds: ['ready'], ask: askWhichTask(surface) }));
+  return { run, ids: withRelated ? withRelatedTasks(view, ids) : ids };
+}

@@ -1,0 +1,62 @@
+/** Presents the list of tasks that need a person, as JSON and as text, each with the command that deals with it. */
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { spellOut } from '../../core/structures/invisible-text.ts';
+import type { TaskList, WaitingTask } from '../../operations/repo/index.ts';
+import { KIND_NAMES, runNumber } from '../../operations/run-names.ts';
+import { clean, plural, type Style, symbol, table, wrap } from './terminal.ts';
+import { titleBeside } from './titles.ts';
+
+const SHOWN_PER_KIND = 20;
+const SYMBOLS = { question: 'conflict', change: 'conflict', failed: 'open', ready: 'landed' } as const;
+
+export interface WaitingDocument extends Pick<WaitingTask, 'kind' | 'run' | 'task' | 'title' | 'agent' | 'label' | 'detail'> {
+  readonly since: string;
+  readonly next: string;
+}
+
+/** A command names the run only if the task's id is not enough. */
+export function waitingDocuments({ waiting, working }: TaskList): WaitingDocument[] {
+  const sameId = Map.groupBy([...waiting, ...working], ({ original }) => original);
+  return waiting.map((one) => {
+    const { kind, run, task, title, agent, label, detail } = one;
+    const needsRun = sameId.get(one.original)!.length > 1 || runNumber(task).ok;
+    const next = nextCommand(one, `${needsRun ? `${run} ` : ''}${shellWord(task)}`);
+    return { kind, run, task, title, agent, label, detail, since: new Date(one.since).toISOString(), next };
+  });
+}
+
+function nextCommand({ kind, state, run }: WaitingTask, name: string): string {
+  if (kind === 'change') return `skein review ${name}`;
+  if (kind === 'ready') return `skein land ${name}`;
+  return kind === 'question' || state === 'open' ? `skein reply ${name} -m TEXT` : `skein resume ${run}`;
+}
+
+/** A question, a reason for review and the cause of a failure are wrapped, and never cut. */
+export function waitingLines(tasks: readonly WaitingDocument[], unreadable: readonly string[], style: Style): string[] {
+  const warnings = unreadable.flatMap((line) => wrap(style, clean(line), 2)).map((line) => style.paint('alarm', line));
+  if (tasks.length === 0) return warnings;
+  const shown = [...Map.groupBy(tasks, ({ kind }) => kind).values()].flatMap((own) => own.slice(0, SHOWN_PER_KIND));
+  const rows = table(
+    style,
+    shown.map(({ kind, run, task, title, label }) => [
+      { text: symbol(style, SYMBOLS[kind]), tone: kind === 'ready' ? 'dim' : kind === 'failed' ? 'alarm' : 'conflict' },
+      { text: clean(task) },
+      { text: titleBeside(task, title), tone: 'dim' },
+      { text: [KIND_NAMES[kind], ...(label === null ? [] : [label === 'unverified' ? 'unproven' : label])].join(', ') },
+      { text: `run ${run}`, tone: 'dim' },
+    ]),
+    [2, 1],
+  );
+  const hasResult = tasks.some(({ kind }) => kind === 'ready' || kind === 'failed');
+  return [
+    `${style.paint('strong', 'needs you')}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
+    ...shown.flatMap(({ detail, next }, at) => [
+      rows[at]!,
+      ...detail.split('\n').flatMap((line) => (line.trim() === '' ? [] : wrap(style, clean(spellOut(line)), 6))),
+      `      ${style.paint('dim', 'next:')} ${clean(next)}`,
+    ]),
+    ...(tasks.length > shown.length ? [style.paint('dim', `  and ${tasks.length - shown.length} more: --json`)] : []),
+    ...(hasResult ? [style.paint('dim', '  skein review TASK shows a change, and skein task dismiss TASK sets it aside')] : []),
+    ...warnings,
+  ];
+}
