@@ -181,7 +181,7 @@ export const EVIDENCE: Flags = {
   candidates: {
     type: 'string',
     value: 'N',
-    help: 'Give each task to N attempts (1 to 8), and land the change with the best evidence',
+    help: 'Give each task to N attempts (1 to 8), and keep the change with the best evidence',
     default: '1',
   },
   require: {
@@ -236,7 +236,7 @@ export const RUN: Flags = {
     multiple: true,
     value: 'KIND',
     choices: REVIEW_KINDS,
-    help: 'Land this kind of change without review, such as `dependency` or `ci`; `skein help review` lists the kinds',
+    help: 'Let this kind of change become ready without review, such as `dependency` or `ci`; `skein help review` lists the kinds',
   },
   hold: {
     type: 'string',
@@ -248,7 +248,7 @@ export const RUN: Flags = {
   quarantine: {
     type: 'string',
     value: 'N',
-    help: "Hold an agent's changes for review until N of them have landed, in any run",
+    help: "Hold an agent's changes for review until N of them have become ready, in any run",
     default: '0',
   },
   reviewer: {

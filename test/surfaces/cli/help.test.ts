@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
 import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { resolveSettings } from '../../../src/surfaces/cli/config/config.ts';
-import { parseFlags } from '../../../src/surfaces/shared/index.ts';
+import { parseFlags, SCHEMAS } from '../../../src/surfaces/shared/index.ts';
 import { anchorOf } from '../../../tools/docs/check.ts';
 import { skein } from './fake.ts';
 
@@ -22,6 +22,12 @@ test('the overview fits on one screen, with commands for runs and for fleets', a
   expect([lines.length <= 24, lines.filter((line) => line.length > 80)]).toEqual([true, []]);
   for (const name of ['run', 'land', 'up', 'send', 'console']) expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
   expect(lines.at(-2)).toContain('skein help --all');
+});
+
+test('flags, summaries and settings leave the word "land" to skein land', () => {
+  const { land: _, ...others } = COMMANDS;
+  const texts = [others, SCHEMAS['skein-yaml.v1.json']].map((table) => JSON.stringify(table)).join('');
+  expect(texts.match(/.{20}(?<!skein )\bland(s|ed|ing)?\b/gi)).toBeNull();
 });
 
 test('skein fleet is still a name of skein shards', async () => {

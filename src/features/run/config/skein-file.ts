@@ -185,7 +185,7 @@ export const SkeinFile = Type.Object(
       Line,
     ),
     allow: option(
-      'Kinds of change that land without review. `--allow` adds to the list.',
+      'Kinds of change that become ready without review. `--allow` adds to the list.',
       Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 }),
     ),
     hold: option(
@@ -193,7 +193,7 @@ export const SkeinFile = Type.Object(
       Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 }),
     ),
     quarantine: option(
-      "Holds an agent's changes for review until this many of them have landed, in any run. `--quarantine` takes precedence. Default: 0.",
+      "Holds an agent's changes for review until this many of them have become ready, in any run. `--quarantine` takes precedence. Default: 0.",
       Type.Integer({ minimum: 0, maximum: 1_000_000 }),
     ),
     evidence: option(
@@ -205,15 +205,15 @@ export const SkeinFile = Type.Object(
       Type.Union([Type.Boolean(), Line]),
     ),
     candidates: option(
-      'Attempts that each task is given to. The change with the best evidence lands. `--candidates` takes precedence. Default: 1.',
+      'Attempts that each task is given to. The change with the best evidence is kept. `--candidates` takes precedence. Default: 1.',
       Type.Integer({ minimum: 1, maximum: CANDIDATES_MAX }),
     ),
     require: option(
-      'The label that a change needs to land. A weaker change is sent back once, and then held for review. `confirmed` implies `reproduce`. `--require` takes precedence. Default: `none`.',
+      'The label that a change needs to become ready. A weaker change is sent back once, and then held for review. `confirmed` implies `reproduce`. `--require` takes precedence. Default: `none`.',
       Type.Union([Type.Literal('verified'), Type.Literal('confirmed'), Type.Literal('none')]),
     ),
     regenerate: option(
-      'Regenerates derived files in every commit that lands, before the checks run. Default: none.',
+      'Regenerates derived files in the commit of every change, before the checks run. Default: none.',
       Type.Object(
         {
           command: described('Shell command to run at the top of the repository, in the sandbox.', Line),
@@ -241,7 +241,7 @@ export const SkeinFile = Type.Object(
       ),
     ),
     'commit-message': option(
-      'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. Default: the title and text of the task.',
+      'Template for the commit messages of ready changes, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. Default: the title and text of the task.',
       Line,
     ),
     questions: option(

@@ -46,7 +46,7 @@ export const CONTROL: Commands = {
   reduce: {
     usage: TARGET_USAGE,
     argumentsMax: 1,
-    summary: 'Drain: start no new agents and land finished work',
+    summary: 'Drain: start no new agents, and let running work finish',
     description: [
       'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
       TARGET_HELP,
@@ -61,7 +61,7 @@ export const CONTROL: Commands = {
     argumentsMax: 1,
     summary: 'Pause new work until skein thaw',
     description: [
-      'Lets running agents and handlers finish, and finished changes land. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
+      'Lets running agents and handlers finish, and finished changes become ready. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
       TARGET_HELP,
     ],
     flags: HALT_ORDER_FLAGS,
