@@ -17,8 +17,9 @@ export type MeshStatus =
 export async function meshStatus(location: Location, targetName: string): Promise<MeshStatus> {
   const [place, target, { cluster = {} }] = [findProjectRoot(location.cwd), normalizeMeshTarget(targetName) ?? 'mesh', location];
   const home = unwrap(locateHome({ ...location, create: true }));
-  const isFleetMesh = target === 'mesh' && !meshIsLive(place) && (cluster.store !== undefined || (await hasRunningFleet(home)));
+  const isFleetMesh = !meshIsLive(place) && (cluster.store !== undefined || (await hasRunningFleet(home)));
   if (!isFleetMesh) return { numbered: unwrap(await callMesh(place, { verb: 'status', target })) };
+  if (target !== 'mesh') throw failure('missing', `no numbered mesh is running here to show ${target}`, 'skein status mesh');
   let link: RunningFleetLink | null = null;
   try {
     link = await connectToFleet(home, cluster);

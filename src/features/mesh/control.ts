@@ -19,6 +19,8 @@ const ANSWER_MS_MAX = 90_000; // an operation may take a minute
  * may have.
  */
 const SLOW_COMMANDS = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
+/** The commands that the mesh of a fleet has too. */
+const FLEET_COMMANDS = ['status', 'top', 'broadcast', 'ask', 'delegate', 'heal', 'freeze', 'thaw', 'say'];
 /** The most phases that any delivery strategy has. */
 const PHASES_MAX = 5;
 
@@ -93,8 +95,10 @@ export async function callMesh(place: string, request: MeshCommandRequest): Prom
     return reply.answer.ok
       ? { ok: true, value: reply.answer['answer'] as MeshCommandReply }
       : refuse('refused', reply.answer.detail, [], 'skein status mesh');
-  const what = reply.kind === 'no-answer' ? reply.detail.replace('the host', 'the mesh') : 'no mesh is running here';
-  return refuse('missing', what, [], 'skein mesh up');
+  if (reply.kind === 'no-answer') return refuse('missing', reply.detail.replace('the host', 'the mesh'), [], 'skein mesh up');
+  return FLEET_COMMANDS.includes(request.verb)
+    ? refuse('missing', 'no mesh is running here', ['the members of a running fleet form a mesh'], 'skein up')
+    : refuse('missing', 'no mesh is running here', [], 'skein mesh up');
 }
 
 function meshHostFile(place: string): string {

@@ -5,10 +5,12 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Check } from 'typebox/value';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { meshStatus } from '../../../src/operations/mesh-status.ts';
 import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { CALCULATOR as TESTED, git, repository, temporary } from '../../features/run/repositories.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { belongings, call, environment, type Said, tool, write } from '../../packed/skein.ts';
+import { skein as inTerminal } from './fake.ts';
 
 const BIN = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
 
@@ -71,9 +73,22 @@ describe.concurrent('where there is nothing to work on', () => {
   });
 });
 
-it('skein mesh alone starts nothing: it says that none is running, and how to start one', async () => {
-  const answer = await typed(temporary('no-mesh'), ['mesh']);
-  expect([answer.code, answer.document.what, answer.document.next]).toEqual([4, 'no mesh is running here', 'skein mesh up']);
+it.each([
+  ...['mesh', 'status mesh', 'top', 'broadcast hi', 'ask why', 'delegate it', 'heal', 'mesh freeze', 'mesh ok'].map((line) => [
+    line,
+    'skein up',
+  ]),
+  ['mesh kpis', 'skein mesh up'],
+])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
+  const answer = await typed(temporary('no-mesh'), line.split(' '));
+  expect([answer.code, answer.document.what, answer.document.next]).toEqual([4, 'no mesh is running here', next]);
+});
+
+it('without a mesh or shards, the hints of skein shards and of the MCP status lead to a fleet', async () => {
+  const cwd = repository('no-shards', { a: '' });
+  expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
+  expect((await typed(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
+  await expect(meshStatus({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
 });
 
 it('something else in the place of .skein: where it lies, and no trace of the program', async () => {

@@ -26,6 +26,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
   it('shows the mesh as it changes, and what can be done for a sector', async () => {
     await ui.goto('/mesh');
     await ui.see('No mesh is running');
+    await ui.see('skein up');
     mesh = await openMesh({ agents: 60, home: api.home, hosts: 1, measured: false });
     await ui.see('60 of 60 synthetic agents active', 'h1');
     await ui.page.click('.map rect');

@@ -420,11 +420,11 @@ export const FLEET: Commands = {
     argumentsMax: 200,
     summary: 'Show, start and retire shards',
     description: [
-      'A shard is a long-lived process that offers capabilities to the other shards of its state directory. `skein fleet` is a deprecated name of this command.',
+      'A shard is an agent of a fleet that bids for requests: define it with `shard()`, and start it with `skein up`. `init` and `spawn <file>` are for standalone shards, which are processes without a fleet. `skein fleet` is a deprecated name of this command.',
     ],
     subcommands: [
       ['status', 'Show the shards, also those of fleets, and their health (default)'],
-      ['init', 'Write a starter file with the default shards'],
+      ['init', 'Write a starter file with standalone shards'],
       ['spawn <file> [shard...]', 'Start the shards that a file defines'],
       ['spawn <shard>', "Add an instance of a fleet's shard"],
       ['retire <shard...>', "Let shards, or one instance of a fleet's shard, finish and stop"],
@@ -442,12 +442,11 @@ export const FLEET: Commands = {
       ...CLUSTER,
     },
     examples: [
-      ['skein shards init', 'Write the starter file'],
-      ['skein shards spawn shards.mts', 'Start its shards'],
-      ['skein shards status', 'See how they are doing'],
-      ['skein shards retire preventive', 'Retire one'],
+      ['skein shards status', 'See how the shards are doing'],
+      ['skein shards spawn expert', "Add an instance of a fleet's shard"],
+      ['skein shards retire expert', 'Retire one'],
     ],
-    guide: 'reference/open-shard.md',
+    guide: 'guides/shards.md',
     load: async () => (await import('../shards/command.ts')).shardsCommand,
   },
   cluster: {

@@ -32,7 +32,7 @@ export const MESH: Commands = {
     usage:
       '[status | members | token | act | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
-    summary: 'Start, stop and administer a mesh of agents',
+    summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
       '`members`, `act` and `gather` address the named members of a running fleet, embedded or a cluster. A contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input.',
       'The other subcommands operate a numbered mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
@@ -45,7 +45,7 @@ export const MESH: Commands = {
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
       ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
-      ['up', 'Start a mesh in the foreground'],
+      ['up', 'Start a numbered mesh in the foreground'],
       ['down', 'Stop the mesh'],
       ['freeze [target]', 'Accept no new work. For a fleet: quarantine a member, cluster or sector'],
       ['thaw [target]', 'End a freeze'],
@@ -71,7 +71,7 @@ export const MESH: Commands = {
     examples: [
       [`skein mesh act switch '{"version":2}' --at +30s`, 'Have every member switch in 30 seconds'],
       [`skein mesh gather vote '{"text":"ship?"}' --quorum 3`, 'Stop at three answers'],
-      ['skein mesh up --agents 30000', 'Start a mesh; use it from another terminal'],
+      ['skein mesh up --agents 30000', 'Start a numbered mesh; use it from another terminal'],
       ['skein mesh kill 1%', 'Kill some agents and watch the mesh recover'],
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
       ['skein mesh "freeze everything except sector 1"', 'Show a plan; `skein mesh "do it"` runs it'],
@@ -202,8 +202,8 @@ export const MESH: Commands = {
     ],
     flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' }, ...FLEET },
     examples: [
-      ['skein heal sector/12', 'Heal one sector'],
       ['skein heal gateway@node1', 'Invite a quarantined member again'],
+      ['skein heal sector/12', 'Heal one sector'],
     ],
     guide: 'reference/mesh-resilience.md',
     load: async () => (await import('../mesh/commands/heal.ts')).healCommand,
@@ -219,7 +219,7 @@ export const MESH: Commands = {
     ],
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' }, ...FLEET },
     examples: [['skein top', 'Watch until Ctrl-C']],
-    guide: 'reference/numbered-mesh.md#operate-it',
+    guide: 'reference/mesh-operations.md',
     load: async () => (await import('../mesh/commands/top.ts')).topCommand,
   },
 };

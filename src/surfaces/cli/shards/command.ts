@@ -81,7 +81,7 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
     return action === 'spawn' ? spawnFile(home) : retireStandalone();
   }
   const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
-  const none = [`no shards in ${clean(home)}; skein shards init writes a starter`];
+  const none = [`no shards in ${clean(home)}; add a shard() to your fleet, and start it with skein up`];
   return {
     document: { schema: 'skein.shards.v1', home, ...all },
     text: (style) => {

@@ -74,8 +74,9 @@ async function loadShardDefinitions(
   home: string,
   flags: Parsed,
 ): Promise<Outcome<ReadonlyMap<string, ShardOptions>>> {
-  if (!existsSync(path))
-    return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next: 'skein shards init' } };
+  // A word without an extension was probably meant as a shard of a fleet.
+  const next = extname(path) === '' ? 'skein shards status' : 'skein shards init';
+  if (!existsSync(path)) return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next } };
   const [fleet, alias] = [flags.text('fleet'), flags.text('name')];
   const all = new Map<string, ShardOptions>();
   try {

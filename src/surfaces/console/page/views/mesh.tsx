@@ -56,8 +56,8 @@ function MeshView(): View {
   const fleets =
     list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
   const emptyState = (
-    <Empty title="No mesh is running" command="skein mesh up --agents 600">
-      The members of a running fleet appear here, and so does a numbered mesh.
+    <Empty title="No mesh is running" command="skein up">
+      The members of a running fleet appear here.
     </Empty>
   );
   return (
