@@ -10,7 +10,7 @@ import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.
 import { CALCULATOR as TESTED, git, repository, temporary } from '../../features/run/repositories.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { belongings, call, environment, type Said, tool, write } from '../../packed/skein.ts';
-import { skein as inTerminal } from './fake.ts';
+import { fleetOf, skein as inTerminal, spec, task, view } from './fake.ts';
 
 const BIN = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
 
@@ -89,6 +89,21 @@ it('without a mesh or shards, the hints of skein shards and of the MCP status le
   expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
   expect((await typed(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
   await expect(meshStatus({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
+});
+
+it('skein cancel does not choose among live runs that have the same task', async () => {
+  const world = fleetOf({
+    rows: [
+      { run: '3', phase: 'working' },
+      { run: '2', phase: 'finished' },
+      { run: '1', phase: 'working' },
+    ],
+    read: async (run) => ({ ok: true, value: { view: view([task('parser', '')], { spec: spec({ run }) }) } }),
+  });
+  expect(await inTerminal(['cancel', 'parser'], { world, env: { NO_COLOR: '1' } }).done).toMatchObject({
+    code: 2,
+    err: 'skein: the runs 3, 1 each have a task parser\nnext:  skein cancel parser --run N\n',
+  });
 });
 
 it('something else in the place of .skein: where it lies, and no trace of the program', async () => {

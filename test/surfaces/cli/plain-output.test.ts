@@ -85,7 +85,7 @@ test('explain tells each attempt of a task, and mistakes around a run name the r
   expect(story).not.toContain('warning');
 
   for (const [args, exit, next] of [
-    ['cancel 1', 4, 'skein halt run/1 stops the run; skein task cancel TASK --run 1 cancels one of its tasks'],
+    ['cancel 1', 4, 'skein halt run/1 stops the run; skein cancel TASK --run 1 cancels one of its tasks'],
     ["reply note 'use tabs'", 2, "skein reply note -m 'use tabs'"],
     ['plan -m x --agent cluade', 2, 'did you mean --agent claude?'],
   ])

@@ -24,3 +24,6 @@ export const ON_CLUSTER_FLEET: Flags = {
   ...ON_CLUSTER,
   fleet: { type: 'string', value: 'NAME', help: 'Fleet of a cluster', default: 'the only one' },
 };
+
+/** The flags with which `skein cancel` can only mean a message of a fleet, and not a task of a run. */
+export const MESSAGE_ONLY_FLAGS: readonly string[] = ['all', 'user', 'fleet', 'home', ...Object.keys(CLUSTER)];

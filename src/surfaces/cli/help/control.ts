@@ -5,8 +5,9 @@
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
-import { ON_CLUSTER } from './cluster-flags.ts';
+import { MESSAGE_ONLY_FLAGS, ON_CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 
 const TARGET_USAGE = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
 const TARGET_HELP =
@@ -42,6 +43,38 @@ export const CONTROL: Commands = {
     ],
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/halt.ts')).haltCommand,
+  },
+  cancel: {
+    usage: '<task | message> | --all',
+    argumentsMax: 1,
+    summary: 'Cancel one task of a run, or one message of a fleet',
+    description: [
+      'For a task of a live run, stops its agent, discards its change and blocks the tasks that need it. That is final.',
+      'For a message of a running fleet, aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.',
+      'If an open message and a task have the same id, the message is cancelled. `--run` selects the task.',
+    ],
+    flags: {
+      run: {
+        type: 'string',
+        value: 'N',
+        excludes: { flags: MESSAGE_ONLY_FLAGS },
+        help: 'Run that has the task',
+        default: 'the live run that has it',
+      },
+      all: { type: 'boolean', help: 'Cancel every unfinished message that matches, after a confirmation' },
+      ...MESSAGE_FILTER,
+      ...MESSAGE_STATE,
+      'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
+      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
+      ...RUNNING_FLEET,
+    },
+    examples: [
+      ['skein cancel parser', 'Cancel a task of a live run'],
+      ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
+      ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
+    ],
+    guide: 'guides/halt.md#cancel-one-task-or-message',
+    load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
   },
   reduce: {
     usage: TARGET_USAGE,

@@ -22,7 +22,7 @@ import { ACCESS, type Flags, HOME } from '../../shared/flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
-const RUNNING_FLEET: Flags = {
+export const RUNNING_FLEET: Flags = {
   fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one running' },
   ...CLUSTER,
   ...HOME,
@@ -59,7 +59,7 @@ export const MESSAGE_FILTER: Flags = {
   until: { type: 'string', value: 'TIME', help: 'Only before this age or time' },
 };
 
-const MESSAGE_STATE: Flags = {
+export const MESSAGE_STATE: Flags = {
   state: {
     type: 'string',
     value: 'STATE',
@@ -251,28 +251,6 @@ export const FLEET: Commands = {
     ],
     guide: 'reference/messages.md#search-messages',
     load: async () => (await import('../fleet/commands/messages.ts')).messagesCommand,
-  },
-  cancel: {
-    usage: '<id> | --all',
-    argumentsMax: 1,
-    summary: 'Cancel a message of a running fleet',
-    description: [
-      'Aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.',
-    ],
-    flags: {
-      all: { type: 'boolean', help: 'Cancel every unfinished message that matches, after a confirmation' },
-      ...MESSAGE_FILTER,
-      ...MESSAGE_STATE,
-      'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
-      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
-      ...RUNNING_FLEET,
-    },
-    examples: [
-      ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
-      ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
-    ],
-    guide: 'guides/fleets.md',
-    load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
   },
   forget: {
     usage: '--user <id> | --list | --apply <file>',

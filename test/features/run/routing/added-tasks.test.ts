@@ -1,5 +1,6 @@
-/** `skein task add` against a run in another process, whose only task holds the single agent slot. */
+/** `skein task add` and `skein cancel` against a run in another process, whose only task holds the single agent slot. */
 import { describe, expect, it } from 'vitest';
+import { documentOf, up } from '../../fleet/running-fleets.ts';
 import { type Project, type Running, scratchProject } from '../../../manual/examples.ts';
 import { fleetOf } from '../repositories.ts';
 
@@ -65,4 +66,29 @@ describe('adding tasks to a live run', () => {
     expect(await titles()).toEqual(Array.from({ length: 300 }, (_, n) => `Step ${n}`));
     await resumed.stop();
   });
+});
+
+const FLEET = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+const Job = defineContract('job', Type.Object({}));
+export default fleet({ name: 'app', agents: [agent('worker', { inputs: [Job] }, () => {})] });`;
+
+it('skein cancel cancels a task of a live run, but an open message with the same id comes first', async ({ annotate }) => {
+  await annotate('starts a run and a fleet');
+  const { project, run } = await liveRun();
+  const runs = await fleetOf(project.directory);
+  for (const id of ['alone', 'twin', 'named']) expect((await runs.addTask('1', { title: id, id })).ok).toBe(true);
+  const cancelled = (id) => ({ schema: 'skein.task.v1', run: '1', task: { id, cancelledBy: expect.any(String) } });
+  expect(await documentOf(project, 'skein cancel alone')).toMatchObject(cancelled('alone'));
+  expect((await documentOf(project, 'skein cancel alone', 1)).what).toContain('already cancelled');
+
+  project.write({ 'fleet.ts': FLEET });
+  const fleet = await up(project);
+  for (const id of ['twin', 'named']) await documentOf(project, `skein send job --id ${id} --delay 1d`);
+  expect(await documentOf(project, 'skein cancel twin')).toEqual({ schema: 'skein.cancelled.v1', fleet: 'app', id: 'twin' });
+  expect((await documentOf(project, 'skein cancel twin --fleet app', 1)).what).toContain('no open message twin');
+  expect(await documentOf(project, 'skein cancel twin')).toMatchObject(cancelled('twin'));
+  expect(await documentOf(project, 'skein cancel named --run 1')).toMatchObject(cancelled('named'));
+  expect(await documentOf(project, 'skein cancel named')).toMatchObject({ schema: 'skein.cancelled.v1' });
+  expect((await documentOf(project, 'skein cancel typo', 1)).details).toEqual(['no live run has a task typo']);
+  await Promise.all([fleet.stop(), run.stop()]);
 });
