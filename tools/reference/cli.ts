@@ -21,8 +21,16 @@ export function cliPage(): string {
           .join(', '),
       ]),
     ),
-    ...GROUPS.flatMap(({ title, commands }) => [
+    ...GROUPS.flatMap(({ title, commands, forms }) => [
       `## ${title}`,
+      ...(forms === undefined
+        ? []
+        : [
+            table(
+              ['Form of another command', 'Description'],
+              forms.map(([label, text]) => [code(`skein ${label}`), text]),
+            ),
+          ]),
       ...Object.entries(commands).flatMap(([name, command]) => commandSection(name, command)),
     ]),
   ]);

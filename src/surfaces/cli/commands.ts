@@ -1,7 +1,7 @@
 /** The command table, in the order of `skein --help`. Every invocation loads it, so implementations are imported on demand. */
 import { AUDIT } from './help/audit.ts';
 import type { CommandGroup, Commands } from './help/command.ts';
-import { CONTROL } from './help/control.ts';
+import { CONTROL, FURTHER_CONTROLS } from './help/control.ts';
 import { FLEET } from './help/fleet.ts';
 import { MESH } from './help/mesh.ts';
 import { INSPECT, REVIEW, RUNNING, SETUP } from './help/runs.ts';
@@ -18,6 +18,15 @@ export const GROUPS: readonly CommandGroup[] = [
   { title: 'Operate a mesh', commands: MESH },
   { title: 'Memory, flows and contracts', commands: MEMORY_AND_FLOWS },
   { title: 'Connect other programs', commands: INTEGRATIONS },
+  {
+    title: 'Further controls',
+    commands: FURTHER_CONTROLS,
+    forms: [
+      ['halt --kill', 'Halt permanently'],
+      ['mesh freeze', 'Give no new work to a part of a mesh'],
+      ['task cancel', 'Cancel a task, as cancel does'],
+    ],
+  },
 ];
 
 export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands }) => Object.entries(commands)));
@@ -27,16 +36,16 @@ export const DEPRECATED_NAMES: ReadonlyMap<string, string> = new Map([['fleet', 
 
 /** What `skein --help` shows; it must fit on a screen of 24 lines. */
 export const EVERYDAY: readonly { readonly title: string; readonly names: readonly string[] }[] = [
-  { title: 'Give coding agents tasks', names: ['run', 'reply', 'review', 'land'] },
-  { title: 'Run a fleet of your own agents', names: ['init', 'up', 'send', 'dlq'] },
-  { title: 'For both', names: ['status', 'explain', 'console', 'halt', 'resume', 'doctor'] },
+  { title: 'Give coding agents tasks', names: ['run', 'watch', 'check', 'review', 'approve', 'reply', 'land', 'pr'] },
+  { title: 'Run a fleet of your own agents', names: ['init', 'up', 'send'] },
+  { title: 'For both', names: ['status', 'explain', 'console', 'halt', 'resume', 'cancel', 'doctor'] },
 ];
 
 /** Maps commands that users expect from other tools to Skein's equivalent, for "did you mean" hints. */
 export const SUGGESTIONS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     stop: 'halt',
-    pause: 'freeze',
+    pause: 'halt',
     start: 'up',
     dev: 'up --watch',
     ui: 'console',

@@ -60,7 +60,7 @@ test('long and repetitive sentences are refused', () => {
 
 test('a refusal names its cause and the nearest commands, without guessing a target', () => {
   expect(parseSentence('freeze sector 1 if it is slow').why).toBe('conditions and times are not supported');
-  expect(nearestCommands('stop the mesh')).toEqual(['skein mesh freeze TARGET', 'skein halt TARGET', 'skein mesh down']);
+  expect(nearestCommands('stop the mesh')).toEqual(['skein halt TARGET', 'skein mesh down']);
 });
 
 test('a list of targets names every one', () => {

@@ -9,6 +9,7 @@ import { anchorOf } from '../../../tools/docs/check.ts';
 import { skein } from './fake.ts';
 
 const help = async (...args) => (await skein(['help', ...args], { env: { NO_COLOR: '1' } }).done).out;
+const flagsIn = (text) => [...text.matchAll(/^ {2}(?:-\w, | {4})--([\w-]+)/gm)].map(([, flag]) => flag);
 const subcommandsOf = (name) => (COMMANDS[name].subcommands ?? []).map(([usage]) => usage.split(' ')[0]);
 
 /** The arguments that a shell would pass. Examples use only single quotes and `>`. */
@@ -20,8 +21,18 @@ function argumentsOf(line) {
 test('the overview fits on one screen, with commands for runs and for fleets', async () => {
   const lines = (await help()).split('\n');
   expect([lines.length <= 24, lines.filter((line) => line.length > 80)]).toEqual([true, []]);
-  for (const name of ['run', 'land', 'up', 'send', 'console']) expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
+  for (const name of ['run', 'check', 'watch', 'approve', 'pr', 'land', 'up', 'send', 'console', 'halt', 'cancel'])
+    expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
   expect(lines.at(-2)).toContain('skein help --all');
+});
+
+test('only the further controls of the full overview name ways to stop work other than halt and cancel', async () => {
+  const others = /--kill|reduce|freeze|thaw|task cancel/;
+  const [before, further, after] = (await help('--all')).split(/Further controls:\n(.*?)\n\n/s);
+  const labels = further.split('\n').map((line) => line.trim().split('  ')[0]);
+  expect(labels).toEqual(['reduce', 'freeze', 'thaw', 'halt --kill', 'mesh freeze', 'task cancel']);
+  for (const text of [before, after, await help(), ...SUGGESTIONS.values()]) expect(text).not.toMatch(others);
+  expect(COMMANDS.halt.commonFlags).not.toContain('kill');
 });
 
 test('flags, summaries and settings leave the word "land" to skein land', () => {
@@ -55,8 +66,7 @@ test('the full overview lists each command once, on one line of 80 columns, with
 describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
   test('lists every flag and subcommand, and a guide that exists', async () => {
     const text = await help(name);
-    const flags = [...text.matchAll(/^ {2}(?:-\w, | {4})--([\w-]+)/gm)].map(([, flag]) => flag);
-    expect(flags).toEqual([...Object.keys(command.flags), 'json', 'help']);
+    expect(flagsIn(text).toSorted()).toEqual([...Object.keys(command.flags), 'json', 'help'].toSorted());
     for (const subcommand of subcommandsOf(name)) {
       expect(text).toMatch(new RegExp(`^  ${subcommand}\\b`, 'm'));
       expect(command.usage).toContain(subcommand);
@@ -64,6 +74,15 @@ describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
     const [path, anchor] = /^Guide: (.*)$/m.exec(text)[1].split('#');
     const anchors = [...readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading]) => anchorOf(heading));
     expect([undefined, ...anchors], command.guide).toContain(anchor);
+  });
+
+  test('begins with at most ten common flags, on a screen of 24 lines', async () => {
+    const { flags, commonFlags = Object.keys(flags) } = command;
+    expect(commonFlags.filter((flag) => !Object.hasOwn(flags, flag))).toEqual([]);
+    expect(commonFlags.length).toBeLessThanOrEqual(10);
+    const [start] = (await help(name)).split('\n\nDescription:');
+    expect(flagsIn(start)).toEqual(commonFlags);
+    expect(start.split('\n').flatMap((line) => line.match(/.{1,80}/g) ?? '').length).toBeLessThan(24);
   });
 
   test('has examples that the parser accepts', () => {

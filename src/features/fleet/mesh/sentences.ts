@@ -238,7 +238,7 @@ class SentenceInterpreter {
       return this.topic;
     }
     const name = this.#aliases.get(target) ?? target;
-    if (this.#handling.has(name)) throw unclearError(`${name} handles messages: use skein status or skein freeze for it`);
+    if (this.#handling.has(name)) throw unclearError(`${name} handles messages: use skein status or skein halt for it`);
     if (!this.#known.has(name)) throw unclearError(`this mesh has no ${name}`);
     return [name];
   }

@@ -51,6 +51,7 @@ export const AUDIT: Commands = {
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
+    commonFlags: ['all', 'checkpoint', 'against', 'since', 'keys'],
     examples: [
       ['skein verify --all', 'Verify every ledger'],
       ['skein verify 12 --checkpoint > run-12.checkpoint', 'Save a checkpoint'],
@@ -100,6 +101,7 @@ export const AUDIT: Commands = {
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
+    commonFlags: ['check', 'keys', 'details', 'fleet'],
     examples: [
       ['skein proof order-1042 > proof.json', 'Export a proof'],
       ['skein proof --check proof.json --keys host.pub', 'Check it on another machine'],
@@ -121,6 +123,7 @@ export const AUDIT: Commands = {
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
+    commonFlags: ['since', 'until', 'markdown'],
     examples: [
       ['skein postmortem support --since 2h', 'Review the last two hours of the fleet `support`'],
       ['skein postmortem 12 --markdown > postmortem.md', 'Save the post-mortem of run 12'],
@@ -195,6 +198,7 @@ export const AUDIT: Commands = {
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },
+    commonFlags: ['run', 'all', 'cause', 'error', 'since', 'from', 'restart', 'dry-run', 'yes'],
     examples: [
       ['skein dlq list --run orders', 'List the dead letters of a fleet or flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
@@ -223,6 +227,7 @@ export const AUDIT: Commands = {
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
+    commonFlags: ['older-than', 'dry-run', 'all'],
     examples: [
       ['skein prune --older-than 30d --dry-run', 'See what would be deleted'],
       ['skein prune shop --older-than 30d', 'Prune the flow `shop`'],

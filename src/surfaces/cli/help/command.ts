@@ -13,6 +13,8 @@ export interface Command {
   readonly description: readonly string[];
   readonly subcommands?: readonly (readonly [usage: string, summary: string])[];
   readonly flags: Flags;
+  /** The names of the commonest flags, with which its help begins: at most ten, on one screen. Default: all of `flags`. */
+  readonly commonFlags?: readonly string[];
   readonly examples: readonly (readonly [commandLine: string, explanation: string])[];
   /** A page of the manual, relative to `docs/`, with an optional `#anchor`. */
   readonly guide: string;
@@ -24,4 +26,6 @@ export type Commands = Readonly<Record<string, Command>>;
 export interface CommandGroup {
   readonly title: string;
   readonly commands: Commands;
+  /** Flags and subcommands of other groups' commands that are listed here too. */
+  readonly forms?: readonly (readonly [usage: string, summary: string])[];
 }

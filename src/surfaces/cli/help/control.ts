@@ -35,6 +35,7 @@ export const CONTROL: Commands = {
       kill: { type: 'boolean', help: 'Make the halt permanent: it can never be lifted' },
       list: { type: 'boolean', help: 'List the active halts, drains and freezes; stop nothing' },
     },
+    commonFlags: ['reason', 'list', 'home'],
     examples: [
       ['skein halt', 'Stop everything'],
       ["skein halt agent/claude --reason 'leaked key'", 'Stop one agent in every run'],
@@ -68,6 +69,7 @@ export const CONTROL: Commands = {
       yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
       ...RUNNING_FLEET,
     },
+    commonFlags: ['run', 'all', 'state', 'key', 'user', 'dry-run', 'yes', 'fleet'],
     examples: [
       ['skein cancel parser', 'Cancel a task of a live run'],
       ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
@@ -75,50 +77,6 @@ export const CONTROL: Commands = {
     ],
     guide: 'guides/halt.md#cancel-one-task-or-message',
     load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
-  },
-  reduce: {
-    usage: TARGET_USAGE,
-    argumentsMax: 1,
-    summary: 'Drain: start no new agents, and let running work finish',
-    description: [
-      'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
-      TARGET_HELP,
-    ],
-    flags: HALT_ORDER_FLAGS,
-    examples: [['skein reduce run/12', 'Drain one run']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
-  },
-  freeze: {
-    usage: TARGET_USAGE,
-    argumentsMax: 1,
-    summary: 'Pause new work until skein thaw',
-    description: [
-      'Lets running agents and handlers finish, and finished changes become ready. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
-      TARGET_HELP,
-    ],
-    flags: HALT_ORDER_FLAGS,
-    examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
-  },
-  thaw: {
-    usage: TARGET_USAGE,
-    argumentsMax: 1,
-    summary: 'End a freeze',
-    description: [
-      'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
-    ],
-    flags: {
-      reason: { type: 'string', value: 'TEXT', help: 'Reason for ending the freeze' },
-      ...KEY,
-      ...YES,
-      ...HOME,
-      ...ON_CLUSTER,
-    },
-    examples: [['skein thaw all --yes', 'End a freeze from a script']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/thaw.ts')).thawCommand,
   },
   drill: {
     usage: '',
@@ -154,6 +112,7 @@ export const CONTROL: Commands = {
       ...HOME,
       ...ON_CLUSTER,
     },
+    commonFlags: ['needs', 'key'],
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
       ['skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2', 'Require two people to lift a halt'],
@@ -239,11 +198,63 @@ export const CONTROL: Commands = {
       ...HOME,
       ...ON_CLUSTER,
     },
+    commonFlags: ['coverage', 'last', 'key'],
     examples: [
       ['skein policy test --coverage', 'Test the policies'],
       ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
     ],
     guide: 'guides/policy.md#set-rules-that-code-cannot-remove',
     load: async () => (await import('../commands/policy.ts')).policyCommand,
+  },
+};
+
+/** The ways to stop work other than `halt` and `cancel`. Only `skein help --all` lists them. */
+export const FURTHER_CONTROLS: Commands = {
+  reduce: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'Drain: start no new agents, and let running work finish',
+    description: [
+      'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
+      TARGET_HELP,
+    ],
+    flags: HALT_ORDER_FLAGS,
+    commonFlags: ['reason', 'home'],
+    examples: [['skein reduce run/12', 'Drain one run']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
+  },
+  freeze: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'Pause new work until skein thaw',
+    description: [
+      'Lets running agents and handlers finish, and finished changes become ready. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
+      TARGET_HELP,
+    ],
+    flags: HALT_ORDER_FLAGS,
+    commonFlags: ['reason', 'home'],
+    examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
+  },
+  thaw: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'End a freeze',
+    description: [
+      'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
+    ],
+    flags: {
+      reason: { type: 'string', value: 'TEXT', help: 'Reason for ending the freeze' },
+      ...KEY,
+      ...YES,
+      ...HOME,
+      ...ON_CLUSTER,
+    },
+    commonFlags: ['reason', 'yes', 'home'],
+    examples: [['skein thaw all --yes', 'End a freeze from a script']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/thaw.ts')).thawCommand,
   },
 };

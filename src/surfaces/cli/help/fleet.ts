@@ -140,6 +140,7 @@ export const FLEET: Commands = {
       ...SERVICE,
       ...HOME,
     },
+    commonFlags: ['watch', 'listen', 'env-file', 'check', 'store', 'nats', 'home'],
     examples: [
       ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
       ['skein up fleet.ts --listen 9090', 'Serve the HTTP API, the console, health endpoints and metrics'],
@@ -200,6 +201,7 @@ export const FLEET: Commands = {
       stream: { type: 'boolean', help: 'Print its chunks live (NDJSON when piped); exit with 1 if the message fails' },
       ...RUNNING_FLEET,
     },
+    commonFlags: ['wait', 'stream', 'user', 'key', 'id', 'delay', 'at', 'fleet'],
     examples: [
       [`skein send greet '{"name":"Ada"}' --wait`, 'Send a message and print its result'],
       [`skein send remind '{"order":17}' --id remind-17 --delay 2h`, 'Send a message for later, under an id of your choice'],
@@ -223,6 +225,7 @@ export const FLEET: Commands = {
       },
       ...RUNNING_FLEET,
     },
+    commonFlags: ['status', 'user', 'key', 'fleet'],
     examples: [
       [`skein signal 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b answer '"yes"'`, 'Answer a waiting handler'],
       ['skein signal order-17 --status', 'See what a message waits for, by the id that its sender chose'],
@@ -245,6 +248,7 @@ export const FLEET: Commands = {
       ...CLUSTER,
       ...HOME,
     },
+    commonFlags: ['state', 'user', 'key', 'agent', 'error', 'since', 'limit', 'fleet'],
     examples: [
       ['skein messages ann@example.com', "Find a customer's messages"],
       ['skein messages --state failed --attribute plan=pro --since 2h', 'Combine filters'],
@@ -269,6 +273,7 @@ export const FLEET: Commands = {
       },
       apply: { type: 'string', value: 'FILE', help: 'After a restore: repeat the erasures of such a list' },
     }),
+    commonFlags: ['user', 'common', 'list', 'apply', 'fleet'],
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
     load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,
@@ -289,6 +294,7 @@ export const FLEET: Commands = {
       },
       report: { type: 'boolean', help: 'Print only the plain sections, without the stored records' },
     }),
+    commonFlags: ['user', 'report', 'fleet'],
     examples: [['skein export --user ann --report > ann.json', "Save a user's data, to hand to them"]],
     guide: 'guides/users.md#export-a-user',
     load: async () => (await import('../fleet/commands/export.ts')).exportCommand,
@@ -310,6 +316,7 @@ export const FLEET: Commands = {
       'no-follow': { type: 'boolean', help: 'Exit when no output is left, instead of waiting for more' },
       ...RUNNING_FLEET,
     },
+    commonFlags: ['from', 'no-follow', 'fleet'],
     examples: [['skein subscribe billing refunded', 'Follow one contract under the name billing']],
     guide: 'guides/fleets.md',
     load: async () => (await import('../fleet/commands/subscribe.ts')).subscribeCommand,
@@ -338,6 +345,7 @@ export const FLEET: Commands = {
       reason: { type: 'string', value: 'TEXT', help: 'Reason to record in the ledger' },
       ...RUNNING_FLEET,
     },
+    commonFlags: ['percent', 'reason', 'fleet'],
     examples: [
       ['skein flags set new-prompt true --percent 10', 'Turn a flag on for a tenth of the keys'],
       [`skein flags reset new-prompt --reason 'worse answers'`, 'Go back to the default'],
@@ -419,6 +427,7 @@ export const FLEET: Commands = {
       ...HOME,
       ...CLUSTER,
     },
+    commonFlags: ['fleet', 'reason'],
     examples: [
       ['skein shards status', 'See how the shards are doing'],
       ['skein shards spawn expert', "Add an instance of a fleet's shard"],
@@ -455,6 +464,7 @@ export const FLEET: Commands = {
       ...CLUSTER,
       ...HOME,
     },
+    commonFlags: ['ttl-seconds', 'to', 'fleet', 'store'],
     examples: [
       ['skein cluster token --ttl-seconds 600', 'Admit one node in the next ten minutes'],
       ['skein cluster revoke web-3', 'Remove a node for good'],

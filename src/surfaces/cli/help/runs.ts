@@ -50,6 +50,7 @@ export const RUNNING: Commands = {
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan still has the `id` that `skein plan --json` showed' },
       id: { type: 'string', value: 'ID', help: 'Start the run only once, however often the command is repeated' },
     },
+    commonFlags: ['message', 'agent', 'check', 'max-cost', 'max-agents', 'reproduce', 'candidates'],
     examples: [
       ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
       ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
@@ -75,6 +76,7 @@ export const RUNNING: Commands = {
       'max-cost-day': { type: 'string', value: 'USD', help: 'Budget per day, divided among the repositories', default: '20' },
       ...SERVICE,
     },
+    commonFlags: ['agent', 'check', 'max-cost', 'max-cost-day', 'max-agents', 'reproduce', 'listen'],
     examples: [
       ['skein watch --agent claude', 'Watch the tickets of this repository'],
       ['skein watch ~/shop ~/blog --agent claude --max-cost-day 50', 'Watch two repositories, with 25 USD a day each'],
@@ -101,6 +103,7 @@ export const RUNNING: Commands = {
       },
       force: { type: 'boolean', help: 'Let `--from` replace an existing task file' },
     },
+    commonFlags: ['message', 'agent', 'check', 'max-cost', 'from', 'out', 'force'],
     examples: [
       ['skein plan tasks.md --agent claude', 'Preview a run'],
       ['skein plan --from SPEC.md --agent claude', 'Draft tasks.md from a specification'],
@@ -128,6 +131,7 @@ export const RUNNING: Commands = {
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },
+    commonFlags: ['spending', 'fleet', 'home'],
     examples: [
       ['skein status', 'Show everything here'],
       ['skein status support --home /srv/app/.skein', 'Show one fleet of a service'],
@@ -162,6 +166,7 @@ export const RUNNING: Commands = {
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },
+    commonFlags: ['follow', 'last', 'full', 'fleet'],
     examples: [
       ['skein logs --follow', 'Watch the newest run'],
       ['skein logs support triage --follow', 'Watch one agent of a fleet'],
@@ -191,7 +196,7 @@ export const RUNNING: Commands = {
   task: {
     usage: '<add | cancel | dismiss> [title | task...]',
     argumentsMax: 1000,
-    summary: 'Add a task to a live run, cancel one, or dismiss one',
+    summary: 'Add a task to a live run, or dismiss one',
     description: [
       "An added task uses the run's agents, checks and limits. Its title is plain text: parentheses name no attributes.",
       'A run holds at most 1,000 added tasks that have not ended. `--from` can be repeated after an interruption: it skips the tasks that the run already has.',
@@ -218,6 +223,7 @@ export const RUNNING: Commands = {
       ...READ_AS,
       wait: { type: 'boolean', help: 'add: wait for room in the queue instead of failing when it is full' },
     },
+    commonFlags: ['run', 'text', 'needs', 'files', 'id', 'from', 'wait'],
     examples: [
       ["skein task add 'Document the parser' --needs parser --files 'docs/**'", 'Add a task to the newest run'],
       ['skein task add --from more.md --wait', 'Add a file of tasks, as fast as the run takes them'],
@@ -245,6 +251,7 @@ export const RUNNING: Commands = {
       ...HOME,
       ...ON_CLUSTER,
     },
+    commonFlags: ['max-cost', 'max-minutes', 'max-agents', 'max-attempts', 'reason', 'yes'],
     examples: [
       ['skein resume', 'Resume the newest run'],
       ['skein resume 12 --max-cost 50 --yes', 'Resume run 12 with a higher budget'],
@@ -302,6 +309,7 @@ export const REVIEW: Commands = {
       rerun: { type: 'boolean', help: 'Run the checks again instead of using cached results' },
       markdown: { type: 'boolean', help: 'Print Markdown for a pull request or a job summary' },
     },
+    commonFlags: ['base', 'message', 'check', 'reproduction', 'require', 'fail-on', 'markdown'],
     examples: [
       ['skein check', 'Judge your uncommitted changes'],
       ['skein check --base origin/main --fail-on rejected --markdown', 'Judge a pull request in CI'],
@@ -320,6 +328,7 @@ export const REVIEW: Commands = {
       `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
     ],
     flags: { ...HOME, ...ON_CLUSTER_FLEET },
+    commonFlags: ['fleet', 'home'],
     examples: [
       ['skein review', 'List what needs you'],
       ['skein review parser', 'Show the diff of one task'],
@@ -335,6 +344,7 @@ export const REVIEW: Commands = {
       `Checks the change again and commits it to the run's branch, where it is ready. Starts no agent, and exits with 1 if it does not get there. ${WHICH_TASKS}`,
     ],
     flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' }, ...DECISION },
+    commonFlags: ['message', 'all', 'change'],
     examples: [
       ["skein approve parser -m 'The old test was wrong'", 'Approve one change'],
       ["skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'", 'Release a message that a policy holds'],
@@ -351,6 +361,7 @@ export const REVIEW: Commands = {
       message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
       ...DECISION,
     },
+    commonFlags: ['message', 'all', 'change'],
     examples: [["skein reject parser -m 'Fix the code, not the test'", 'Send a change back']],
     guide: 'guides/review.md',
     load: async () => (await import('../run/commands/reject.ts')).rejectCommand,
@@ -455,6 +466,7 @@ export const SETUP: Commands = {
       node: { type: 'string', value: 'NAME', help: 'Check that a node could join under this name', default: 'SKEIN_NODE' },
       ...HOME,
     },
+    commonFlags: ['store', 'local', 'home'],
     examples: [
       ['skein doctor', 'Check this machine and repository'],
       ['skein doctor --store postgres://db/skein', 'Check a cluster'],
@@ -600,6 +612,7 @@ export const INSPECT: Commands = {
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
+    commonFlags: ['run', 'trace', 'user', 'fleet'],
     examples: [
       ['skein explain parser --run 12', 'Find out why a task failed'],
       ['skein explain halt/3', 'See what a halt stopped'],
@@ -627,6 +640,7 @@ export const INSPECT: Commands = {
       'The default is the newest run and every other host of the state directory, whose samples get a `host` label. The output is Prometheus text even when piped; `--json` wraps the metrics in a document.',
     ],
     flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME, ...ON_CLUSTER_FLEET },
+    commonFlags: ['rules', 'fleet', 'home'],
     examples: [
       ['skein metrics 12', 'Print the metrics of run 12'],
       ['skein metrics --rules > skein-rules.yaml', 'Save the alert rules'],
@@ -654,6 +668,7 @@ export const INSPECT: Commands = {
       ...HOME,
       ...CLUSTER,
     },
+    commonFlags: ['listen', 'public-url', 'access', 'home'],
     examples: [['skein console --listen 4100', 'Serve the console on port 4100']],
     guide: 'guides/console.md',
     load: async () => (await import('../commands/console.ts')).consoleCommand,

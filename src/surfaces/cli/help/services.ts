@@ -235,6 +235,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       ...HOME,
     },
+    commonFlags: ['tag', 'fact', 'scope', 'user', 'limit', 'host'],
     examples: [
       ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
       ['skein memory recall node version', 'Search'],
@@ -286,6 +287,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       ...YES,
     },
+    commonFlags: ['agent', 'next', 'from', 'to', 'seed', 'messages'],
     examples: [
       ['skein flow show orders', 'Show one flow'],
       ['skein flow replay orders ./agents.ts', 'Test changed agents against recorded messages'],
@@ -412,6 +414,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       codec: { type: 'boolean', help: 'Encode and sign messages with the real codec; otherwise one seed in a hundred does' },
       trace: { type: 'boolean', help: 'Print every event' },
     },
+    commonFlags: ['seed', 'seeds', 'input', 'messages', 'trace'],
     examples: [
       ['skein simulate fleet.ts', 'Test your fleet under 20 seeds'],
       ['skein simulate --seeds 100', 'Run seeds 1 to 100'],
@@ -436,6 +439,7 @@ export const INTEGRATIONS: Commands = {
       ...EXPOSED_FLEET,
       ...RUN,
     },
+    commonFlags: ['run', 'fleet', 'agent', 'check', 'max-cost'],
     examples: [
       ['skein mcp', 'Serve the tools that start no agent'],
       ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
@@ -469,6 +473,7 @@ export const INTEGRATIONS: Commands = {
       ...EXPOSED_FLEET,
       ...RUN,
     },
+    commonFlags: ['listen', 'public-url', 'fleet', 'agent', 'check', 'max-cost'],
     examples: [
       ['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100'],
       ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],

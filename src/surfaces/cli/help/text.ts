@@ -9,7 +9,7 @@ const DOCS = new URL('../../../../docs/', import.meta.url);
 const LABEL_COLUMNS = 28;
 const EVERYDAY_COLUMNS = 12;
 
-/** The short list of everyday commands that `skein help` prints. */
+/** The short list of everyday commands that `skein help` prints. It has no room for blank lines. */
 export function overview(
   groups: readonly { readonly title: string; readonly names: readonly string[] }[],
   commands: Commands,
@@ -19,8 +19,7 @@ export function overview(
     names.flatMap((name) => row(style, name, commands[name]!.summary, EVERYDAY_COLUMNS));
   return [
     'Usage: skein <command> [arguments] [flags]',
-    ...groups.flatMap(({ title, names }) => section(style, title, rows(names))),
-    '',
+    ...groups.flatMap(({ title, names }) => section(style, title, rows(names)).slice(1)),
     'skein help <command> shows flags and examples, skein help --all every command.',
   ];
 }
@@ -32,13 +31,15 @@ export function fullOverview(groups: readonly CommandGroup[], style: Style): str
     ...wrap(style, 'Skein runs agents on your tasks, within your limits, and proves what happened.', 0),
     '',
     'Usage: skein <command> [arguments] [flags]',
-    ...groups.flatMap(({ title, commands }) =>
-      section(
+    ...groups.flatMap(({ title, commands, forms = [] }) => {
+      const entries = [...Object.entries(commands).map(([name, { summary }]) => [name, summary] as const), ...forms];
+      const groupColumn = Math.max(column, ...forms.map(([label]) => 4 + label.length));
+      return section(
         style,
         title,
-        Object.entries(commands).flatMap(([name, { summary }]) => row(style, name, summary, column)),
-      ),
-    ),
+        entries.flatMap(([label, text]) => row(style, label, text, groupColumn)),
+      );
+    }),
     ...section(style, 'Get started', [
       "  skein run -m 'Fix the parser' --agent claude && skein land",
       '  skein init --fleet && skein up',
@@ -56,22 +57,25 @@ export function fullOverview(groups: readonly CommandGroup[], style: Style): str
 }
 
 export function commandHelp(name: string, command: Command, style: Style): string[] {
-  const { usage, summary, description, subcommands = [], flags, examples, guide } = command;
+  const { usage, summary, description, subcommands = [], flags, commonFlags = Object.keys(flags), examples, guide } = command;
+  const allFlags = { ...flags, ...COMMON };
+  const otherFlags = Object.keys(allFlags).filter((long) => !commonFlags.includes(long));
+  const paragraph = (text: string): string[] => ['', ...wrap(style, text, 2)];
+  const flagRows = (long: string): string[] => {
+    const flag = allFlags[long]!;
+    return row(style, `${flag.short === undefined ? '    ' : ''}${flagLabel(long, flag)}`, flagHelp(flag), LABEL_COLUMNS);
+  };
   return [
     `skein ${name} ${usage}`.trimEnd(),
-    ...[`${summary}.`, ...description].flatMap((text) => ['', ...wrap(style, text, 2)]),
+    ...paragraph(`${summary}.`),
+    ...section(style, 'Common flags', commonFlags.flatMap(flagRows)),
+    ...section(style, 'Description', description.flatMap(paragraph).slice(1)),
     ...section(
       style,
       'Subcommands',
       subcommands.flatMap(([label, text]) => row(style, label, text, LABEL_COLUMNS)),
     ),
-    ...section(
-      style,
-      'Flags',
-      Object.entries({ ...flags, ...COMMON }).flatMap(([long, flag]) =>
-        row(style, `${flag.short === undefined ? '    ' : ''}${flagLabel(long, flag)}`, flagHelp(flag), LABEL_COLUMNS),
-      ),
-    ),
+    ...section(style, commonFlags.length === 0 ? 'Flags' : 'Other flags', otherFlags.flatMap(flagRows)),
     ...section(
       style,
       'Examples',
