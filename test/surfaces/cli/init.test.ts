@@ -1,5 +1,5 @@
 /** `skein init` in a real repository, through the verb and the runtime that a person calls. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -7,7 +7,9 @@ import { Check } from 'typebox/value';
 import { openFleet } from '../../../src/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
-import { CALCULATOR, repository } from '../../features/run/repositories.ts';
+import { typedHere } from '../../features/run/process.ts';
+import { scratchProject } from '../../manual/examples.ts';
+import { CALCULATOR, git, repository, temporary } from '../../features/run/repositories.ts';
 
 async function skein(cwd: string, ...args: string[]): Promise<{ code: number; out: string; document: Record<string, unknown> }> {
   let out = '';
@@ -55,4 +57,43 @@ test('outside git, doctor finds nothing missing and init writes a fleet', async 
   const { code, document } = await skein(directory, 'doctor');
   expect([code, document.findings[0].next]).toEqual([0, expect.stringContaining('skein init --fleet')]);
   expect((await skein(directory, 'init')).document).toMatchObject({ path: join(directory, 'fleet.ts'), written: true });
+});
+
+test.each(['init --fleet', 'init --chat', 'init', 'shards init'])('the starter of skein %s has a .gitignore', async (line) => {
+  const { directory, read } = scratchProject();
+  if (line !== 'shards init') expect((await skein(directory, ...line.split(' '), '--print')).code).toBe(0);
+  expect(readdirSync(directory)).toEqual([]);
+  expect((await skein(directory, ...line.split(' '))).code).toBe(0);
+  expect(read('.gitignore')).toBe('node_modules\n.env\n.skein\n');
+});
+
+test.each([
+  [true, 'node_modules/\r\n.env*\r\n# mine', '\n.skein\n', 'added .skein to .gitignore\n'],
+  [true, '**/node_modules\n.*\n!.gitignore\n', '', ''],
+  [true, '.env/\n', 'node_modules\n.env\n.skein\n', 'added node_modules, .env, .skein to .gitignore\n'],
+  [false, '/node_modules/\n.skein\n', '.env\n', 'added .env to .gitignore\n'],
+])('an existing .gitignore gets only what it lacks (in git: %s, %j)', async (isInGit, before, added, stderr) => {
+  const { directory, read } = scratchProject({ git: isInGit, files: { '.gitignore': before } });
+  expect(await typedHere(directory, ['init', '--fleet'])).toMatchObject({ code: 0, stderr });
+  expect(read('.gitignore')).toBe(before + added);
+});
+
+test('a .gitignore that is a link is left alone, with a warning', async () => {
+  const { directory, read } = scratchProject({ files: { shared: 'dist\n' } });
+  symlinkSync('shared', join(directory, '.gitignore'));
+  expect((await typedHere(directory, ['init', '--fleet'])).stderr).toContain('not written (it is not a regular file)');
+  expect(read('shared')).toBe('dist\n');
+});
+
+test("a starter's first commit has the whole copy of Skein, and neither packages nor keys", async ({ annotate }) => {
+  await annotate('copies Skein');
+  const top = join(temporary('starter'), 'app');
+  mkdirSync(top);
+  git(top, 'init', '-q');
+  writeFileSync(join(top, '.gitignore'), 'dist\ncoverage\nschema\n');
+  writeFileSync(join(top, '.env'), 'MODEL_API_KEY=example\n');
+  expect((await skein(top, 'init', '--fleet')).code).toBe(0);
+  expect(existsSync(join(top, 'vendor/skein/schema'))).toBe(true);
+  const ignored = git(top, 'ls-files', '--others', '--ignored', '--exclude-standard');
+  expect(ignored.trim().split('\n')).toEqual(['.env', 'node_modules/skein']);
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
+import { writeGitignore } from '../gitignore.ts';
 import { PACKAGE_ROOT, writeProject } from './starter-project.ts';
 
 const FILES = ['chat.ts', 'scripted-model.ts', 'chat.html'];
@@ -33,8 +34,9 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
   });
   const next = [...(install === null ? [] : [`Install its packages:  ${install}`]), 'Start it:              node chat.mts'];
   const json = wantsJson(surface, flags.on('json'));
+  const names = [...written, ...writeGitignore(surface, json)];
   emit(surface, json, document, () => [
-    `wrote ${written.join(', ')}`,
+    `wrote ${names.join(', ')}`,
     '',
     ...next,
     '',

@@ -60,6 +60,8 @@ export async function writeProject(cwd: string, starter: Starter): Promise<Writt
     const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(PACKAGE_ROOT, name)));
     await Promise.all(parts.map((name) => cp(join(PACKAGE_ROOT, name), join(cwd, VENDORED, name), { recursive: true })));
     await writeFile(join(cwd, VENDORED, 'package.json'), jsonText(manifest));
+    // A clone needs the whole copy, and many projects ignore names such as `dist` and `coverage`.
+    await writeFile(join(cwd, VENDORED, '.gitignore'), '!*\nnode_modules\n');
   }
   // The copy has no dependencies until `npm install`, which needs the network. If Skein is all that the starter imports, a link
   // to the running installation serves until then; `npm install` replaces it.

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
+import { writeGitignore } from '../gitignore.ts';
 import { writeProject } from './starter-project.ts';
 
 const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -54,8 +55,9 @@ export async function writeStarter(flags: Parsed, surface: Surface): Promise<Exi
     start: 'skein up',
     whenOccupied: 'skein init --fleet --print shows the starter',
   });
+  const names = [...written, ...writeGitignore(surface, json)];
   emit(surface, json, document, () => [
-    `wrote ${written.join(', ')}`,
+    `wrote ${names.join(', ')}`,
     '',
     'Start it:             skein up --watch',
     `In another terminal:  skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,

@@ -480,6 +480,7 @@ export const SETUP: Commands = {
     summary: 'Write a commented skein.yaml, or a starter fleet',
     description: [
       'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
+      'A starter gets a `.gitignore` for `node_modules`, `.env` and `.skein`. If you have one, only what git does not ignore yet is appended.',
       'If the project has no Skein of its own, a starter also gets a copy in `vendor/skein`, and a `package.json` that names it unless there is one. In a new fleet project, `node_modules/skein` links to the running Skein, so your programs can import it at once; `npm install` switches to the copy.',
     ],
     flags: {

@@ -12,6 +12,7 @@ import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { clusterSettings } from '../deployment.ts';
+import { writeGitignore } from '../gitignore.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { fleetShardLines, shardLines } from './text.ts';
 
@@ -110,8 +111,9 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
     const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${errorMessage(error)}`;
     throw failure('refused', what, 'skein shards init OTHER-FILE');
   }
+  const names = [file, ...writeGitignore(surface, json)];
   emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
-    `wrote ${clean(file)}`,
+    `wrote ${clean(names.join(', '))}`,
     `${style.paint('dim', 'next:')}  ${clean(next)}`,
   ]);
   return 0;
