@@ -50,7 +50,7 @@ export const RUNNING: Commands = {
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan still has the `id` that `skein plan --json` showed' },
       id: { type: 'string', value: 'ID', help: 'Start the run only once, however often the command is repeated' },
     },
-    commonFlags: ['message', 'agent', 'check', 'max-cost', 'max-agents', 'reproduce', 'candidates'],
+    commonFlags: ['message', 'agent', 'check', 'max-cost', 'max-agents', 'reproduce'],
     examples: [
       ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
       ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
@@ -76,7 +76,7 @@ export const RUNNING: Commands = {
       'max-cost-day': { type: 'string', value: 'USD', help: 'Budget per day, divided among the repositories', default: '20' },
       ...SERVICE,
     },
-    commonFlags: ['agent', 'check', 'max-cost', 'max-cost-day', 'max-agents', 'reproduce', 'listen'],
+    commonFlags: ['agent', 'check', 'max-cost', 'max-cost-day', 'max-agents', 'listen'],
     examples: [
       ['skein watch --agent claude', 'Watch the tickets of this repository'],
       ['skein watch ~/shop ~/blog --agent claude --max-cost-day 50', 'Watch two repositories, with 25 USD a day each'],
