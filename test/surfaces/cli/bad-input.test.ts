@@ -5,8 +5,10 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Check } from 'typebox/value';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { agent as defineAgent, defineContract, fleet, Type } from '../../../src/index.ts';
 import { meshStatus } from '../../../src/operations/mesh-status.ts';
 import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
+import { opened } from '../../features/fleet/running-fleets.ts';
 import { CALCULATOR as TESTED, git, repository, temporary } from '../../features/run/repositories.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { belongings, call, environment, type Said, tool, write } from '../../packed/skein.ts';
@@ -89,6 +91,10 @@ it('without a mesh or shards, the hints of skein shards and of the MCP status le
   expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
   expect((await typed(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
   await expect(meshStatus({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
+  const home = join(cwd, '.skein');
+  const idle = defineAgent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {});
+  await opened(fleet({ name: 'app', agents: [idle] }), { home });
+  await expect(meshStatus({ cwd, env: {}, home }, 'sector/3')).rejects.toMatchObject({ problem: { next: 'skein status mesh' } });
 });
 
 it('skein cancel does not choose among live runs that have the same task', async () => {
