@@ -5,8 +5,9 @@
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
-import { ON_CLUSTER } from './cluster-flags.ts';
+import { MESSAGE_ONLY_FLAGS, ON_CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 
 const TARGET_USAGE = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
 const TARGET_HELP =
@@ -34,6 +35,7 @@ export const CONTROL: Commands = {
       kill: { type: 'boolean', help: 'Make the halt permanent: it can never be lifted' },
       list: { type: 'boolean', help: 'List the active halts, drains and freezes; stop nothing' },
     },
+    commonFlags: ['reason', 'list', 'home'],
     examples: [
       ['skein halt', 'Stop everything'],
       ["skein halt agent/claude --reason 'leaked key'", 'Stop one agent in every run'],
@@ -43,49 +45,38 @@ export const CONTROL: Commands = {
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/halt.ts')).haltCommand,
   },
-  reduce: {
-    usage: TARGET_USAGE,
+  cancel: {
+    usage: '<task | message> | --all',
     argumentsMax: 1,
-    summary: 'Drain: start no new agents and land finished work',
+    summary: 'Cancel one task of a run, or one message of a fleet',
     description: [
-      'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
-      TARGET_HELP,
-    ],
-    flags: HALT_ORDER_FLAGS,
-    examples: [['skein reduce run/12', 'Drain one run']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
-  },
-  freeze: {
-    usage: TARGET_USAGE,
-    argumentsMax: 1,
-    summary: 'Pause new work until skein thaw',
-    description: [
-      'Lets running agents and handlers finish, and finished changes land. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
-      TARGET_HELP,
-    ],
-    flags: HALT_ORDER_FLAGS,
-    examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
-  },
-  thaw: {
-    usage: TARGET_USAGE,
-    argumentsMax: 1,
-    summary: 'End a freeze',
-    description: [
-      'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
+      'For a task of a live run, stops its agent, discards its change and blocks the tasks that need it. That is final.',
+      'For a message of a running fleet, aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.',
+      'If an open message and a task have the same id, the message is cancelled. `--run` selects the task.',
     ],
     flags: {
-      reason: { type: 'string', value: 'TEXT', help: 'Reason for ending the freeze' },
-      ...KEY,
-      ...YES,
-      ...HOME,
-      ...ON_CLUSTER,
+      run: {
+        type: 'string',
+        value: 'N',
+        excludes: { flags: MESSAGE_ONLY_FLAGS },
+        help: 'Run that has the task',
+        default: 'the live run that has it',
+      },
+      all: { type: 'boolean', help: 'Cancel every unfinished message that matches, after a confirmation' },
+      ...MESSAGE_FILTER,
+      ...MESSAGE_STATE,
+      'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
+      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
+      ...RUNNING_FLEET,
     },
-    examples: [['skein thaw all --yes', 'End a freeze from a script']],
-    guide: 'guides/halt.md',
-    load: async () => (await import('../halt/commands/thaw.ts')).thawCommand,
+    commonFlags: ['run', 'all', 'state', 'key', 'user', 'dry-run', 'yes', 'fleet'],
+    examples: [
+      ['skein cancel parser', 'Cancel a task of a live run'],
+      ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
+      ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
+    ],
+    guide: 'guides/halt.md#cancel-one-task-or-message',
+    load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
   },
   drill: {
     usage: '',
@@ -121,6 +112,7 @@ export const CONTROL: Commands = {
       ...HOME,
       ...ON_CLUSTER,
     },
+    commonFlags: ['needs', 'key'],
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
       ['skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2', 'Require two people to lift a halt'],
@@ -206,11 +198,63 @@ export const CONTROL: Commands = {
       ...HOME,
       ...ON_CLUSTER,
     },
+    commonFlags: ['coverage', 'last', 'key'],
     examples: [
       ['skein policy test --coverage', 'Test the policies'],
       ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
     ],
     guide: 'guides/policy.md#set-rules-that-code-cannot-remove',
     load: async () => (await import('../commands/policy.ts')).policyCommand,
+  },
+};
+
+/** The ways to stop work other than `halt` and `cancel`. Only `skein help --all` lists them. */
+export const FURTHER_CONTROLS: Commands = {
+  reduce: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'Drain: start no new agents, and let running work finish',
+    description: [
+      'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
+      TARGET_HELP,
+    ],
+    flags: HALT_ORDER_FLAGS,
+    commonFlags: ['reason', 'home'],
+    examples: [['skein reduce run/12', 'Drain one run']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
+  },
+  freeze: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'Pause new work until skein thaw',
+    description: [
+      'Lets running agents and handlers finish, and finished changes become ready. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
+      TARGET_HELP,
+    ],
+    flags: HALT_ORDER_FLAGS,
+    commonFlags: ['reason', 'home'],
+    examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
+  },
+  thaw: {
+    usage: TARGET_USAGE,
+    argumentsMax: 1,
+    summary: 'End a freeze',
+    description: [
+      'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
+    ],
+    flags: {
+      reason: { type: 'string', value: 'TEXT', help: 'Reason for ending the freeze' },
+      ...KEY,
+      ...YES,
+      ...HOME,
+      ...ON_CLUSTER,
+    },
+    commonFlags: ['reason', 'yes', 'home'],
+    examples: [['skein thaw all --yes', 'End a freeze from a script']],
+    guide: 'guides/halt.md',
+    load: async () => (await import('../halt/commands/thaw.ts')).thawCommand,
   },
 };
