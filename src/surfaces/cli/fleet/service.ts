@@ -51,7 +51,7 @@ export async function runFleets(
   const wait = { owner: `the fleet ${definition.name}`, home, onWait: (detail: string) => log({ kind: 'disk-full', detail }) };
   const served = address && (await untilSpace(() => serve({ ...address, home }, supervisors[0]!, flags, surface), wait));
   if (served?.ok === false) return fail(surface, json, served.problem);
-  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= new URL(served.value.url).origin; // callback URLs are built from it
+  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= served.value.url.replace(/\/(?:#.*)?$/, ''); // callback URLs are built from it
   const running = new Set(supervisors);
   let isStopping = false;
   const stop = (why: string): void => {
@@ -72,8 +72,9 @@ export async function runFleets(
       watch: flags.on('watch'),
       url: served?.value.origin ?? null,
     });
-    // The URL contains a token, so it is printed only in text output. JSON logs are often collected and stored.
-    if (started.ok && served !== null && !json) surface.stdout.write(`  console  ${served.value.url}\n\n`);
+    // Only a terminal gets the token in the URL's fragment, because logs are often collected and stored.
+    if (started.ok && served !== null && !json)
+      surface.stdout.write(`  console  ${surface.stdout.isTTY ? served.value.url : served.value.url.split('#')[0]}\n\n`);
     const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
     running.delete(supervisor);
     if (!isStopping) stop('another fleet has failed');
