@@ -219,6 +219,7 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   '5915b84c6d46afd38d77861fec691459dbb5a4275237de4b7e355090f3f6f616', // work.intent.run.v1, minor 1, of 0.3.0
   'b41eefa20c1747503496dce354fe485f2063e9c8105a17a7b676a6381df403be', // work.intent.resume.v1, minor 1, of 0.3.0
   'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
+  '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

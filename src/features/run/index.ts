@@ -78,15 +78,7 @@ export { readEvidence } from './history/evidence.ts';
 export { type LiveOptions, openLiveRun, RunIsLive } from './live-run.ts';
 export { Machines } from './agents/remote/remote-workers.ts';
 export type { keepSpending, noteFork, readRunSpending } from './history/spending.ts';
-export {
-  attemptsInOrder,
-  configuredModel,
-  progressOf,
-  runCost,
-  runGauges,
-  runningUsage,
-  withRunningLanes,
-} from './projection.ts';
+export { attemptsInOrder, agentModels, progressOf, runCost, runGauges, runningUsage, withRunningLanes } from './projection.ts';
 export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './plan/daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
 export { requestLiveDiff } from './workspace/live-diff.ts';

@@ -183,9 +183,9 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       return services;
     };
     const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
-      const { cost, tokens, session, isEstimate } = usage;
-      const estimateField = isEstimate === true ? { isEstimate } : {};
-      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...estimateField };
+      const { cost, tokens, session, isEstimate, model } = usage;
+      const optional = { ...(isEstimate && { isEstimate }), ...(model && { model }) };
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...optional };
       // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
       return host.send(work.UsageIntent, reported).catch(() => undefined);
     };

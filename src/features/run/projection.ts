@@ -83,6 +83,22 @@ export function runCost(view: RunView): RunCost {
   };
 }
 
+/**
+ * The model of each agent and of the reviewer: the one that its output has named throughout the run, or else the one in its
+ * definition.
+ */
+export function agentModels({ run, tasks }: RunView): ReadonlyMap<string, string | null> {
+  const { agents, reviewer } = run.spec;
+  const attempts = tasks.flatMap((task) => task.attempts);
+  const modelOf = (agent: work.AgentSpec): string | null => {
+    const named = new Set(
+      attempts.flatMap((one) => (agent === reviewer ? one.reviewModel : one.agent === agent.name ? one.model : undefined) ?? []),
+    );
+    return named.size === 1 ? [...named][0]! : configuredModel(agent);
+  };
+  return new Map([...(reviewer === undefined ? [] : [reviewer]), ...agents].map((agent) => [agent.name, modelOf(agent)]));
+}
+
 /** The model that an agent's definition names: `model:PROVIDER/NAME`, or the `--model` of an agent program. */
 export function configuredModel(agent: work.AgentSpec | undefined): string | null {
   if (agent?.kind === 'model') return agent.argv[1]?.replace(/^[^/]*\//, '') ?? null;

@@ -9,7 +9,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { Spend, SpendDetails } from '../../features/flow/index.ts';
-import { configuredModel, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
+import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
@@ -247,8 +247,7 @@ export function detailsBetween(before: TaskState, after: TaskState): SpendDetail
 }
 
 /** The model of a run, if all its agents have the same, and whether its cost is an estimate. */
-function describeAgents({ run }: RunView): Pick<SpendDetails, 'model' | 'isEstimate'> {
-  const { agents, reviewer } = run.spec;
-  const [model, ...others] = new Set([...agents, ...(reviewer === undefined ? [] : [reviewer])].map(configuredModel));
-  return { ...(model && others.length === 0 && { model }), ...estimateFlag(Object.values(run.used ?? {})) };
+function describeAgents(view: RunView): Pick<SpendDetails, 'model' | 'isEstimate'> {
+  const [model, ...others] = new Set(agentModels(view).values());
+  return { ...(model && others.length === 0 && { model }), ...estimateFlag(Object.values(view.run.used ?? {})) };
 }

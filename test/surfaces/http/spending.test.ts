@@ -156,9 +156,9 @@ it('a run costs the same everywhere, and counts once after a fork and its remova
   const view = structuredClone(live.view());
   view.run.spec.agents[0].attemptPrice = null;
   expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1 });
-  view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true };
+  view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true, model: 'opus' };
   expect(runCost(view)).toEqual({ spent: 660_000, unknownAttempts: 0, isEstimate: true });
-  expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true });
+  expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true, model: 'opus' });
 
   live.kill();
   await live.ended;

@@ -109,6 +109,7 @@ export interface AgentUsage {
   readonly isEstimate?: true;
   readonly tokens: number | null;
   readonly session: string | null;
+  readonly model?: string;
 }
 
 /** The model provider refused the agent's request, which is not a failure of the attempt. */
@@ -140,6 +141,8 @@ export interface AgentResult {
   readonly isEstimate?: true;
   readonly tokens: number | null;
   readonly session: string | null;
+  /** The model that the agent's output named. */
+  readonly model?: string;
   /** The part of `tokens` that came from the provider's cache. */
   readonly cachedTokens?: number;
   readonly tail: string;

@@ -98,12 +98,13 @@ const Usage = Type.Object(
     isEstimate: Type.Optional(Type.Literal(true)),
     tokens: Unknown,
     session: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
+    model: Type.Optional(Type.String({ maxLength: 128 })),
   },
   closed,
 );
 export type Usage = Static<typeof Usage>;
 /** What the running agent of an attempt, or its reviewer, has used so far. It is charged if the program is interrupted. */
-export const UsageIntent: Contract<Usage> = builtInContract('work.intent.usage.v1', Usage);
+export const UsageIntent: Contract<Usage> = builtInContract('work.intent.usage.v1', Usage, { minor: 1 });
 
 const Review = Type.Object(
   {

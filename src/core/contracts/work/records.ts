@@ -210,6 +210,8 @@ export interface AttemptRecord {
   readonly cost: number | null;
   /** Set when `cost` was estimated. */
   readonly isEstimate?: true;
+  /** The model that the agent's output named. */
+  readonly model?: string;
   readonly durationMs: number | null;
   readonly change: string | null;
   readonly patch: BlobRef | null;
@@ -231,6 +233,8 @@ export interface AttemptRecord {
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;
+  /** The model that the reviewer's output named. */
+  readonly reviewModel?: string;
   /**
    * The check results, kept here only if they caused the change to be held or rejected. For a landed change, see
    * `TaskRecord.verdicts`.

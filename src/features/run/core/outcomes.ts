@@ -14,8 +14,16 @@ const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 
 
 export type Spending = Pick<
   work.AgentResult,
-  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord'
+  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord' | 'model'
 >;
+
+/** The optional fields of a usage that the records of its task keep. */
+export function usageDetails(usage: Pick<work.AgentUsage, 'isEstimate' | 'model'> | null | undefined): {
+  isEstimate?: true;
+  model?: string;
+} {
+  return { ...estimateFlag([usage]), ...(usage?.model !== undefined && { model: usage.model }) };
+}
 
 /**
  * Returns the charge for an interrupted agent. This is normally the cost that it reported so far (`metered`). The whole reserved
@@ -30,8 +38,8 @@ export function interruptedSpending(
   const tokens = metered?.tokens ?? null;
   const unpriced = (tokens ?? 0) > 0 && agent !== undefined && agent.attemptPrice === null && REPORTS_COST.includes(agent.usage);
   if ((metered?.cost ?? null) === null && unpriced && budget !== null)
-    return { cost: budget, isEstimate: true, tokens, durationMs: 0 };
-  return { cost: metered?.cost ?? null, ...estimateFlag([metered]), tokens, durationMs: 0 };
+    return { cost: budget, ...usageDetails(metered), isEstimate: true, tokens, durationMs: 0 };
+  return { cost: metered?.cost ?? null, ...usageDetails(metered), tokens, durationMs: 0 };
 }
 
 /**

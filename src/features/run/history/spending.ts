@@ -11,7 +11,7 @@ import { errorMessage } from '../../../core/kernel/errors.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { EmptyStoreError, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { readCaller } from '../caller.ts';
-import { configuredModel, runningUsage, viewFromRecords, withRunningLanes } from '../projection.ts';
+import { agentModels, runningUsage, viewFromRecords, withRunningLanes } from '../projection.ts';
 import type { RunView } from '../types.ts';
 import { readRecords, storeVersion, writeExtract } from './reputation/archive.ts';
 
@@ -103,8 +103,9 @@ export async function saveCharges(places: Places, number: string, charges: reado
 export function runCharges(view: RunView): RunCharge[] {
   const { run, tasks } = view;
   const { agents, reviewer } = run.spec;
-  const charge = (id: string, at: number, agent: string, cost: number | null, isEstimate = false): RunCharge => {
-    const model = configuredModel([...agents, reviewer].find((one) => one?.name === agent));
+  const models = agentModels(view);
+  const charge = (id: string, at: number, agent: string, cost: number | null, isEstimate = false, named?: string): RunCharge => {
+    const model = named ?? models.get(agent) ?? null;
     const unknownAttempts = cost === null ? 1 : 0;
     return { id: `${run.startedAt}/${id}`, at, agent, model, cost: cost ?? 0, tokens: 0, isEstimate, unknownAttempts };
   };
@@ -117,10 +118,11 @@ export function runCharges(view: RunView): RunCharge[] {
       const { startedAt, agent, cost, reviewCost = 0 } = attempt;
       const hasEnded = attempt.endedAt !== null || attempt.durationMs !== null;
       if (cost === null ? hasEnded && (unknown -= 1) >= 0 : attempt.editedBy === undefined && attempt.automatic === undefined)
-        ended.push(charge(attemptId(task, attempt, agent), startedAt, agent, cost, attempt.isEstimate));
+        ended.push(charge(attemptId(task, attempt, agent), startedAt, agent, cost, attempt.isEstimate, attempt.model));
       if (reviewer !== undefined && reviewCost > 0) {
         const isEstimate = run.used?.[reviewer.name]?.isEstimate;
-        ended.push(charge(`${attemptId(task, attempt, reviewer.name)}/review`, startedAt, reviewer.name, reviewCost, isEstimate));
+        const id = `${attemptId(task, attempt, reviewer.name)}/review`;
+        ended.push(charge(id, startedAt, reviewer.name, reviewCost, isEstimate, attempt.reviewModel));
       }
     }
     for (const lane of withRunningLanes(task)) {
@@ -128,7 +130,10 @@ export function runCharges(view: RunView): RunCharge[] {
       if (usage === null) continue;
       const last = lane.attempts.at(-1)!;
       const id = attemptId(task, last, usage.agent) + (lane.state === 'working' ? '' : '/reviewing');
-      running.push({ ...charge(id, last.startedAt, usage.agent, usage.cost, usage.isEstimate), tokens: usage.tokens });
+      running.push({
+        ...charge(id, last.startedAt, usage.agent, usage.cost, usage.isEstimate, lane.metered?.model),
+        tokens: usage.tokens,
+      });
     }
   }
   const lastAt = ended.reduce((latest, { at }) => Math.max(latest, at), run.startedAt);

@@ -123,6 +123,7 @@ async function runAgent(
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
+    ...(usage.model !== undefined && { model: usage.model }),
     tail: outputTail(result, stdout, isPlain ? '' : message, error),
     output,
     ...(said === '' ? {} : { said }),

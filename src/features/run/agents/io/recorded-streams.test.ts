@@ -20,3 +20,24 @@ test.each([
     { type: 'message', text: 'Finished.' },
   ]);
 });
+
+test.each([
+  ['claude.jsonl', 'claude-stream-json', 'claude-sonnet'],
+  ['gemini.jsonl', 'gemini-json', 'gemini-pro'],
+  ['gemini-document.txt', 'gemini-json', 'gemini-pro'],
+  ['aider.txt', 'aider-text', 'sonnet'],
+  ['copilot.jsonl', 'copilot-jsonl', 'claude-sonnet-4-5'],
+  ['qwen.jsonl', 'qwen-stream-json', 'claude-sonnet-4-5'],
+  ['pi.jsonl', 'pi-jsonl', 'claude-opus-5-5'],
+  ['codex.jsonl', 'codex-jsonl', undefined],
+] as const)('%s gives the model that it names', (file, kind, model) => {
+  expect(readUsage(kind, readFileSync(new URL(`./recordings/${file}`, import.meta.url), 'utf8')).model).toBe(model);
+});
+
+test("the model is not that of a sub-agent, of the program's own message, or an overlong text", () => {
+  const events = [{ model: 'opus' }, { model: 'haiku', parent: 'toolu_1' }, { model: '<synthetic>' }, { model: 'm'.repeat(129) }];
+  const lines = events.map(({ model, parent }) =>
+    JSON.stringify({ type: 'assistant', parent_tool_use_id: parent, message: { model } }),
+  );
+  expect(readUsage('claude-stream-json', lines.join('\n')).model).toBe('opus');
+});

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { object, parse, sum, text } from './json-fields.ts';
-import { recordError, type JournalReader, recordMessage, type MutableUsage } from './usage-state.ts';
+import { recordError, type JournalReader, recordMessage, recordModel, type MutableUsage } from './usage-state.ts';
 
 const REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([
   ['authentication', 'login'],
@@ -20,6 +20,7 @@ export function copilotUsageParser(state: MutableUsage): (line: string) => void 
     if (event?.type === 'model.call_failure') providerMessage = text(data?.errorMessage) ?? '';
     if (event?.type === 'assistant.message') {
       recordMessage(state, data?.content);
+      if (data?.parentToolCallId === undefined) recordModel(state, data?.model);
       [state.error, providerMessage] = [null, ''];
     }
     if (event?.type === 'session.error') {

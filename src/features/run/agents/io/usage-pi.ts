@@ -1,6 +1,6 @@
 /** Parses the output of the pi coding agent (`pi --mode json`) for its usage, session id and errors. */
 import { micros, object, parse, sum, text } from './json-fields.ts';
-import { recordError, leadingStatus, recordMessageParts, type MutableUsage } from './usage-state.ts';
+import { recordError, leadingStatus, recordMessageParts, recordModel, type MutableUsage } from './usage-state.ts';
 
 export function piUsageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
@@ -13,6 +13,7 @@ export function piUsageParser(state: MutableUsage): (line: string) => void {
     if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 means that the model's price is unknown
     if (message?.role !== 'assistant') return;
     recordMessageParts(state, message.content);
+    recordModel(state, message.model);
     state.saidDone = message.stopReason === 'stop';
     state.error = null;
     const error = text(message.errorMessage) ?? 'the request failed';

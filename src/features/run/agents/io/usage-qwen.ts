@@ -1,6 +1,6 @@
 /** Parses the output of Qwen Code (`qwen --output-format stream-json`) for its usage, session id and errors. */
 import { object, parse, sum, text } from './json-fields.ts';
-import { recordError, leadingStatus, recordMessageParts, type MutableUsage } from './usage-state.ts';
+import { recordError, leadingStatus, recordMessageParts, recordModel, type MutableUsage } from './usage-state.ts';
 
 /**
  * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
@@ -19,8 +19,10 @@ export function qwenUsageParser(state: MutableUsage): (line: string) => void {
       message !== null &&
       text(event.parent_tool_use_id) === null &&
       !JSON.stringify(message.content ?? '').includes('"[API Error: ')
-    )
+    ) {
       recordMessageParts(state, message.content);
+      recordModel(state, message.model);
+    }
     if (event.type !== 'result') return;
     state.saidDone = event.is_error !== true;
     const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';

@@ -18,11 +18,11 @@ export class UsageReports {
   /**
    * Reports a cost increase immediately, so that a crash cannot lose it. Other changes are reported at most once per interval.
    */
-  update({ cost, isEstimate, tokens, session }: work.AgentUsage): void {
+  update({ cost, isEstimate, tokens, session, model }: work.AgentUsage): void {
     const latest = this.#latest;
-    if (cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens && session === latest.session)
-      return;
-    this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}) };
+    const isSameAmount = cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens;
+    if (isSameAmount && session === latest.session && model === latest.model) return;
+    this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}), ...(model && { model }) };
     if (this.#pause === undefined) this.#sendAndPause();
     else if ((cost ?? 0) > (latest.cost ?? 0)) this.#queue();
   }

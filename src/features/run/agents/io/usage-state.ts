@@ -13,6 +13,8 @@ export interface Usage {
   /** The part of `tokens` that came from the provider's cache, if the program reports it. */
   readonly cachedTokens?: number;
   readonly session: string | null;
+  /** The model that the program last named for its own work, as opposed to that of a sub-agent. */
+  readonly model?: string;
   /** Whether the agent reported that it finished normally. */
   readonly saidDone: boolean;
   /** The agent's last message, for display. */
@@ -40,6 +42,11 @@ export function recordMessage(state: MutableUsage, value: unknown): void {
 
 export function recordMessageParts(state: MutableUsage, content: unknown): void {
   if (Array.isArray(content)) for (const part of content) recordMessage(state, object(part)?.text);
+}
+
+/** Ignores what cannot be the name of a model, such as Claude Code's `<synthetic>` for a message of its own. */
+export function recordModel(state: MutableUsage, value: unknown): void {
+  if (typeof value === 'string' && /^[\w@][!-~]{0,127}$/.test(value)) state.model = value;
 }
 
 export function recordError(state: MutableUsage, message: unknown, details: Omit<AgentError, 'message'> = {}): void {

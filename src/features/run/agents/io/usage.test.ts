@@ -16,6 +16,7 @@ describe('what agents report of themselves', () => {
   test('claude reports cost, all tokens including the cache, and its session', () => {
     expect(readUsage('claude-stream-json', recorded('claude.jsonl'))).toEqual({
       cost: 42318,
+      model: 'claude-sonnet',
       estimate: expect.any(Number),
       error: null,
       tokens: 2300,

@@ -22,6 +22,7 @@ import {
   type JournalReader,
   MESSAGE_CHARS_MAX,
   recordMessage,
+  recordModel,
   type MutableUsage,
   type Usage,
 } from './usage-state.ts';
@@ -159,12 +160,14 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
   const applyEvent = (event: Fields): void => {
     state.session = text(event.session_id) ?? text(event.sessionId) ?? state.session;
     if (event.type === 'result') applyResultEvent(event);
+    if (event.subtype === 'init') recordModel(state, event.model);
     const message = object(event.message);
     if (event.type !== 'assistant' || message === null) return;
     const content: unknown[] = Array.isArray(message.content) ? message.content : [];
     const usage = object(message.usage);
     if (usage !== null && claudeTokens(usage) !== null) countResponse(message, usage, content);
     if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message counts for usage only
+    recordModel(state, message.model);
     state.error = null;
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
     else recordError(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
@@ -267,9 +270,13 @@ function gemini(state: MutableUsage): (line: string) => void {
   const applyResult = (result: Fields): void => {
     state.session = text(result.session_id) ?? state.session;
     const stats = object(result.stats);
-    const models = object(stats?.models);
-    const counts = models === null ? [] : Object.values(models).map((model) => object(object(model)?.tokens)?.total);
-    state.tokens = sum(stats?.total_tokens) ?? (counts.length === 0 ? null : sum(...counts)) ?? state.tokens;
+    const models = Object.entries(object(stats?.models) ?? {}).map(([name, used]) => ({
+      name,
+      tokens: sum(object(object(used)?.tokens)?.total ?? object(used)?.total_tokens),
+    }));
+    state.tokens = sum(stats?.total_tokens) ?? sum(...models.map(({ tokens }) => tokens)) ?? state.tokens;
+    // Gemini also calls a small model to route requests, so the one with the most tokens is named.
+    recordModel(state, models.toSorted((a, b) => (b.tokens ?? 0) - (a.tokens ?? 0))[0]?.name ?? result.model);
     recordMessage(state, result.response);
     if (result.status === 'success') state.error = null;
     else recordError(state, object(result.error)?.message);
@@ -347,6 +354,7 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
  */
 function aider(state: MutableUsage): (line: string) => void {
   return (line) => {
+    if (state.model === undefined) recordModel(state, /^(?:Main model|Model): (\S+) with /.exec(line)?.[1]);
     const tokens = /^Tokens: (.*?) received/.exec(line);
     if (tokens !== null) {
       // "Tokens: 12k sent, 3.1k cache write, 2k cache hit, 850 received." Cache counts are part of what was sent.

@@ -1,10 +1,9 @@
 /** Charges an agent that has ended, and records its result in the task's last attempt. The caller stores the record. */
 import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { attemptShare } from '../../agents/core/rivals.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
-import { agentSpending, describeAgentFailure, interruptedSpending } from '../outcomes.ts';
+import { agentSpending, describeAgentFailure, interruptedSpending, usageDetails } from '../outcomes.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { Metering } from './metering.ts';
 import type { RunState } from './run-state.ts';
@@ -41,7 +40,7 @@ export class AgentResults {
     const said = result.said?.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '');
     const attempt = {
       ...lastAttempt(task),
-      ...estimateFlag([result]),
+      ...usageDetails(result),
       ...(decisionRecord === undefined ? {} : { decisionRecord }),
       ...(said === undefined ? {} : { said }),
     };
@@ -79,7 +78,7 @@ export class AgentResults {
     const attempt = lastAttempt(task);
     const agent = agentNamed(this.#state.active.spec, attempt.agent);
     const spending = interruptedSpending(agent, task.metered, attempt.budget ?? null);
-    return { task: withAttempt(task, { ...attempt, ...estimateFlag([spending]) }), cost: this.#metering.charge(task, spending) };
+    return { task: withAttempt(task, { ...attempt, ...usageDetails(spending) }), cost: this.#metering.charge(task, spending) };
   }
 
   /**

@@ -15,11 +15,10 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { earlyAttempts, progressOf, withProgress } from '../lanes.ts';
-import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
+import { isPermanentFailure, describeOutcome, usageDetails } from '../outcomes.ts';
 import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
@@ -381,7 +380,7 @@ export class Attempts {
     const agentHadFinished = last.durationMs !== null; // it was a later step that did not complete
     let cost = charged === undefined ? (agentHadFinished ? last.cost : 0) : charged;
     if (agentWasRunning && charged === undefined) ({ task, cost } = this.#results.chargeUnfinished(task));
-    else if (agentWasRunning) task = withAttempt(task, { ...last, ...estimateFlag([task.metered]) });
+    else if (agentWasRunning) task = withAttempt(task, { ...last, ...usageDetails(task.metered) });
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (agentWasRunning && stopped && charged === undefined) {

@@ -7,7 +7,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
 import { describeRefusal, nextUsageLimit } from '../../agents/core/rate-limits.ts';
 import { progressOf, withProgress } from '../lanes.ts';
-import type { Spending } from '../outcomes.ts';
+import { type Spending, usageDetails } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import type { RunState } from './run-state.ts';
@@ -27,7 +27,7 @@ export class Metering {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, fence);
     if (progress === undefined || !(reviewer ? isReviewing(progress) : progress.state === 'working')) return;
-    this.#state.putTask(withProgress(task!, fence, { metered: { cost, tokens, session, ...estimateFlag([usage]) } }));
+    this.#state.putTask(withProgress(task!, fence, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
   }
 
   /**

@@ -74,7 +74,8 @@ export class Reviews {
     const spending = outcome.status === 'done' ? agentSpending(outcome.value) : interrupted;
     const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
     const last = lastAttempt(reviewed);
-    const task = withAttempt(reviewed, { ...last, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
+    const modelField = spending?.model === undefined ? {} : { reviewModel: spending.model };
+    const task = withAttempt(reviewed, { ...last, ...modelField, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
     const requeued: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
     if (outcome.status === 'done') {
       const { provider, over } = outcome.value;

@@ -19,6 +19,7 @@ export class DraftSpending {
   unknown = 0;
   /** Whether a part of `spent` was estimated. */
   isEstimate = false;
+  #model: string | undefined;
   readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
@@ -58,7 +59,8 @@ export class DraftSpending {
   }
 
   /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
-  charge({ cost: reported, tokens, durationMs, isEstimate }: Spending): void {
+  charge({ cost: reported, tokens, durationMs, isEstimate, model }: Spending): void {
+    this.#model = model ?? this.#model;
     this.isEstimate ||= isEstimate === true;
     const cost = reported ?? this.#agent.attemptPrice;
     this.spent += cost ?? 0;
@@ -88,7 +90,7 @@ export class DraftSpending {
       await recordStandaloneSpending(this.#places.money, this.#spec.run, spent, reserved);
     }
     if (spent + this.tokens + this.unknown === 0) return;
-    const [at, agent, model] = [this.#startedAt, this.#agent.name, configuredModel(this.#agent)];
+    const [at, agent, model] = [this.#startedAt, this.#agent.name, this.#model ?? configuredModel(this.#agent)];
     const amounts = { cost: spent, tokens: this.tokens, isEstimate: this.isEstimate, unknownAttempts: this.unknown };
     const save = async (): Promise<void> =>
       (await import('../../history/spending.ts')).saveCharges(this.#places, String(process.pid), [
