@@ -28,6 +28,7 @@ export async function startApiServer(
       env: surface.env,
       host,
       plainRemote: command === 'console',
+      hasLocalOwner: command === 'console',
       publicUrl: flags.text('public-url'),
       httpsCert: resolvedPath('https-cert'),
       httpsKey: resolvedPath('https-key'),

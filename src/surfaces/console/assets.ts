@@ -2,15 +2,22 @@
  * Serves the static files of the web console, and defines the content security policy under which they run. None of them contains
  * user data, so they need no authentication.
  */
+import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { AGENT_STATES } from '../../features/mesh/index.ts';
 import type { BootData } from './page/cells.ts';
 import { palette, TOKENS } from './theme.ts';
 
+/**
+ * The page's URLs are relative, so that it works under any path of a proxy. That path must end with a slash, and only the browser
+ * knows whether it does.
+ */
+const ADD_SLASH = "location.pathname.endsWith('/')||(location.pathname+='/')";
+
 export const PAGE_POLICY = [
   "default-src 'none'",
-  "script-src 'self'",
+  `script-src 'self' 'sha256-${hash('sha256', ADD_SLASH, 'base64')}'`,
   "style-src 'self'",
   "connect-src 'self'",
   'img-src data:',
@@ -67,6 +74,6 @@ const ICON = encodeURIComponent(
   '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path d="M13 8h0M8 5h0M8 11h0M3 2h0M3 14h0" stroke="#3d8fb0" stroke-width="4" stroke-linecap="round"/></svg>',
 );
 const PAGE = `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Skein console</title><link rel="icon" href="data:image/svg+xml,${ICON}"><link rel="stylesheet" href="/console.css"><script type="application/json" id="boot">${JSON.stringify(BOOT)}</script><script type="module" src="/page/app.js"></script></head>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Skein console</title><link rel="icon" href="data:image/svg+xml,${ICON}"><script>${ADD_SLASH}</script><link rel="stylesheet" href="console.css"><script type="application/json" id="boot">${JSON.stringify(BOOT)}</script><script type="module" src="page/app.js"></script></head>
 <body><div id="app"></div><noscript>The console needs JavaScript; skein top and skein status show the same in a terminal.</noscript></body></html>
 `;

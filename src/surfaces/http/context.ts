@@ -20,11 +20,14 @@ export interface ContextOptions {
   readonly cluster?: ClusterSettings;
   /** False if the git repository around `cwd` is unrelated to the state directory `home`, so that its runs must not be served. */
   readonly hasRuns?: boolean;
+  readonly basePath?: string;
 }
 
 export interface ApiContext {
   readonly surface: Surface;
   readonly home: string;
+  /** The path of the public URL, with which every path in a response's headers must start. */
+  readonly basePath: string;
   /** The state directory and its cluster, for the functions of `operations/`. */
   readonly deployments: Deployments;
   /** The handle to all runs of the git repository (`Fleet` is the name of its type), or null outside a repository. */
@@ -49,6 +52,7 @@ export function openContext({
   home,
   cluster = {},
   hasRuns = true,
+  basePath = '',
 }: ContextOptions): ApiContext & { close(): Promise<void> } {
   const resources = new Resources();
   const { cwd, openFleet: openRepository } = surface;
@@ -66,6 +70,7 @@ export function openContext({
   return {
     surface,
     home,
+    basePath,
     deployments,
     async repository() {
       if (!hasRuns || performance.now() < noRepositoryUntil) return null;

@@ -12,6 +12,7 @@ import { findMemberSocket, fleetOfMemberToken, LINE_BYTES_MAX } from '../../feat
 import { isLoopback, refuseUpgrade } from '../../platform/index.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Access } from './access/index.ts';
+import { withoutBasePath } from './access/transport.ts';
 import { API_PREFIX } from './route.ts';
 
 const PATH = `${API_PREFIX}/members/connect`;
@@ -44,8 +45,8 @@ export class MemberEndpoint {
     this.#onError = onError;
   }
 
-  accepts({ url, headers }: IncomingMessage): boolean {
-    return url === PATH && headers.upgrade?.toLowerCase() === 'websocket';
+  accepts({ url = '', headers }: IncomingMessage): boolean {
+    return withoutBasePath(url, this.#access.guard) === PATH && headers.upgrade?.toLowerCase() === 'websocket';
   }
 
   allowsOrigin(request: IncomingMessage): boolean {

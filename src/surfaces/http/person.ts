@@ -13,6 +13,8 @@ export interface Person {
   readonly how: 'token' | 'oidc';
   /** When the session ends, in milliseconds since the epoch. A token has none. */
   readonly expiresAt?: number;
+  /** Set for the person at this machine who has the token that `skein console` printed. */
+  readonly isLocalOwner?: true;
   /** What a user token allows. Its holder has no roles. */
   readonly grant?: UserGrant & { readonly fleet: string };
 }

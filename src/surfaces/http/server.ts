@@ -1,7 +1,8 @@
 /** Starts the HTTP server of `skein console` and `skein up --listen`. */
-import type { RequestListener, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
 import { callHostsDirectly, createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
+import { withoutBasePath } from './access/transport.ts';
 import { type AppOptions, createApp, type Mount } from './app.ts';
 import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
@@ -43,7 +44,7 @@ export interface ApiServer {
 /** Rejects with a message for the user if the address cannot be used. */
 export async function serveApi(options: ServeOptions): Promise<ApiServer> {
   const { surface, access, probes, routes = ROUTES, mounts = [] } = options;
-  const context = openContext(options);
+  const context = openContext({ ...options, basePath: access.guard.basePath });
   const onError =
     options.onError ??
     ((error: unknown) =>
@@ -69,6 +70,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
   const server: Server = createGuardedServer(guard, (request, response) =>
     (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response),
   );
+  server.prependListener('request', (request: IncomingMessage) => (request.url = withoutBasePath(request.url!, access.guard)));
   const listening = await listen(server, options.port, options.host);
   const stopDirectCalls = callHostsDirectly();
   const origin = access.guard.tls === null ? listening.address : listening.address.replace('http:', 'https:');

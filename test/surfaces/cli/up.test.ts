@@ -149,3 +149,13 @@ test('--watch reloads an imported file without losing a waiting message, and kee
   await documentOf(project, `skein cancel ${(await documentOf(project, job('wait'))).id}`);
   expect((await running.stop()).code).toBe(0);
 });
+
+test("a redirected text log has the console's URL without its key, and callbacks have the public path", async () => {
+  const project = scratchProject({ files, env: { SKEIN_OUTPUT: 'text' } });
+  const running = project.start('exec skein up --listen 0 --public-url https://tools.example.com/skein/');
+  await running.waitFor(/console {2}https:\/\/tools\.example\.com\/skein\/\n/);
+  await project.run(job('webhook'));
+  await running.waitFor(/post to https:\/\/tools\.example\.com\/skein\/api\/v1\/fleets\//);
+  const { stdout, stderr } = await running.stop();
+  expect(stdout + stderr).not.toContain('#k=');
+});

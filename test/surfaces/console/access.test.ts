@@ -1,14 +1,15 @@
 // docs/reference/console.md#access-for-a-team as a user follows it: skein up with TLS, a real OpenID provider, and a virtual authenticator.
 import { once } from 'node:events';
 import { readdirSync, rmSync } from 'node:fs';
+import { createServer as createHttpServer, request } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished as afterTest, test, vi } from 'vitest';
 import { hasOpenssl, issue } from '../../cluster/security/certificates.ts';
 import { documentOf } from '../../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
-import { ask, SECRET, startProvider, startServer } from '../http/access-fixture.ts';
+import { accessFile, ask, SECRET, startProvider, startServer } from '../http/access-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
 const manual = blocksOf('docs/reference/console.md#access-for-a-team');
@@ -184,4 +185,74 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     rmSync(join(directory, readdirSync(directory)[0]));
     expect(await call('/api/v1/decide/4', { n: 4 })).toBe('passkey-missing');
   });
+});
+
+describe.skipIf(noChromium)('with Chromium, behind a proxy under a path', { timeout: 180_000 }, () => {
+  /** `strays` has the requests that missed the path. */
+  async function startProxy(strips: boolean) {
+    const state = { url: '', target: '', strays: [] as string[], streams: 0 };
+    const proxy = createHttpServer((incoming, response) => {
+      if (!/^\/skein(?:\/|$)/.test(incoming.url)) return void (state.strays.push(incoming.url), response.writeHead(204).end());
+      const path = strips ? incoming.url.replace(/^\/skein\/?/, '/') : incoming.url;
+      const upstream = request(state.target + path, { method: incoming.method, headers: incoming.headers }, (answer) => {
+        if (answer.headers['content-type'] === 'text/event-stream') state.streams += 1;
+        pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {});
+      });
+      pipeline(
+        incoming,
+        upstream.on('error', () => response.destroy()),
+        () => {},
+      );
+    }).listen(0, '127.0.0.1');
+    await once(proxy, 'listening');
+    afterTest(() => void (proxy.closeAllConnections(), proxy.close()));
+    return Object.assign(state, { url: `http://localhost:${proxy.address().port}/skein` });
+  }
+
+  test('a token signs in without the last slash, and the page reads, streams and acts', async () => {
+    const [proxy, server] = [await startProxy(true), await startServer()];
+    afterTest(() => server.close());
+    proxy.target = server.origin;
+    const ui = await openConsole(proxy.url + new URL(server.url).hash);
+    afterTest(() => ui.close());
+    await ui.settled();
+    expect(ui.page.url()).toBe(`${proxy.url}/#/inbox`);
+    proxy.strays.length = 0; // the browser may have preloaded assets before the slash was added
+    await ui.page.reload();
+    await ui.goto('/ledger');
+    await ui.press('Verify all');
+    await ui.see(/Verif(?:ied|ication)/, '.notice');
+    expect(await ui.page.evaluate(() => getComputedStyle(document.body).margin)).toBe('0px');
+    expect([proxy.strays, proxy.streams > 0]).toEqual([[], true]);
+  });
+
+  test.each([true, false])(
+    'OIDC returns to the path, and its cookie stays there (the proxy removes the path: %s)',
+    async (strips) => {
+      const proxy = await startProxy(strips);
+      const provider = await startProvider(proxy.url);
+      const server = await startServer({ yaml: accessFile(provider.issuer), publicUrl: `${proxy.url}/` });
+      afterTest(() => (provider.close(), server.close()));
+      proxy.target = server.origin;
+      expect(server.url).toBe(`${proxy.url}/`);
+      const ui = await openConsole(`${proxy.url}#/ledger`);
+      afterTest(() => ui.close());
+      const follow = (name) => ui.page.getByRole('link', { name, exact: true }).click();
+      await follow('Continue to sign in');
+      proxy.strays.length = 0;
+      await follow('eve');
+      await ui.see('sub:eve has no role');
+      await ui.context.clearCookies();
+      await follow('Try again');
+      await follow('ada');
+      await ui.see('ada@example.com', 'button.person');
+      expect(ui.page.url()).toBe(`${proxy.url}/#/ledger`);
+      const cookies = (await ui.context.cookies()).filter(({ name }) => name.includes('skein'));
+      expect(cookies).toMatchObject([{ name: '__Secure-skein-session', path: '/skein/', httpOnly: true }]);
+      await ui.page.locator('button.person').click();
+      await ui.press('Sign out');
+      await ui.see('Continue to sign in');
+      expect(proxy.strays.filter((path) => path !== '/favicon.ico')).toEqual([]);
+    },
+  );
 });

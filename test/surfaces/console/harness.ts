@@ -29,7 +29,7 @@ function injectFaults() {
   };
   globalThis.fetch = async (url, init = {}) => {
     const faultOf = () => sessionStorage.getItem('fault');
-    const isData = typeof url === 'string' && url.startsWith('/api/v1/') && url !== '/api/v1/server';
+    const isData = typeof url === 'string' && url.startsWith('api/v1/') && url !== 'api/v1/server';
     if (isData) while (faultOf() === 'hold') await changed.promise;
     if (faultOf() === 'cut') throw new TypeError('Failed to fetch');
     if (isData && faultOf() === 'fail') return Response.json({ code: 'storage', detail: 'the planted failure' }, { status: 500 });

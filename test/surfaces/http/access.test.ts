@@ -54,7 +54,9 @@ const oidc = (more: string) => accessFile(ISSUER).replace('client-id: skein', `c
 test.each([
   [{ publicUrl: 'http://skein.example.com' }, '--public-url must be an https URL'],
   [{ publicUrl: 'skein.example.com' }, '--public-url must be an https URL'],
-  [{ publicUrl: 'https://example.com/skein' }, 'without a path or a login, such as https://example.com'],
+  [{ publicUrl: 'https://ada@example.com/skein' }, 'no login or query, and only a plain path, such as https://example.com/skein'],
+  [{ publicUrl: 'https://example.com/a;b' }, 'only a plain path'],
+  [{ publicUrl: 'https://example.com/api/skein' }, 'cannot have the path /api/skein'],
   [{ httpsCert: 'a' }, 'go together'],
   [{ httpsCert: 'a', httpsKey: 'b' }, 'needs --public-url'],
   [{ httpsCert: 'a', httpsKey: 'b', publicUrl: 'https://localhost' }, '--https-cert: cannot read a (ENOENT)'],
@@ -136,4 +138,17 @@ test("a session's streams end when it expires, and a person's oldest session mak
   expect(stream.destroyed).toBe(false);
   vi.advanceTimersByTime(1);
   expect([stream.destroyed, sessions.find(ids[1]), sessions.find(other)?.person.name]).toEqual([true, null, 'vic']);
+});
+
+test.each([
+  [{ hasLocalOwner: true }, true],
+  [{}, undefined],
+  [{ hasLocalOwner: true, host: '0.0.0.0' }, undefined],
+  [{ hasLocalOwner: true, publicUrl: 'http://localhost:4100' }, undefined],
+])("with %j, the page's token is the local owner's: %s", async (options, expected) => {
+  const mounts = [({ app, admit }) => void app.get('/person', async (http) => http.json(await admit(http, 'viewer')))];
+  const server = await startServer({ ...options, serve: { mounts } });
+  const { json } = await ask(`${server.origin}/person`, { authorization: `Bearer ${server.url.split('#k=')[1]}` });
+  await server.close();
+  expect([json.how, json.isLocalOwner]).toEqual(['token', expected]);
 });

@@ -49,7 +49,7 @@ function SignIn({ children }: { readonly children: View }): View {
     <>
       <p>This console uses your organization's identity provider.</p>
       <p>
-        <a class="button primary" href="/auth/login">
+        <a class="button primary" href="auth/login">
           Continue to sign in
         </a>
       </p>

@@ -53,12 +53,16 @@ export async function send(url: string, request: ApiRequest = {}, isRepeat = fal
     ...(body === undefined ? {} : { 'content-type': 'application/json' }),
     ...request.headers,
   };
-  const response = await fetch(url, { method, headers, signal, body: body === undefined ? null : JSON.stringify(body) }).catch(
-    () => {
-      const next = method === 'GET' ? '' : 'The action may have been carried out: check before you repeat it.';
-      throw new ApiError({ ...UNREACHABLE, next });
-    },
-  );
+  // Relative to the page, which a proxy may serve under a path.
+  const response = await fetch(url.replace(/^\//, ''), {
+    method,
+    headers,
+    signal,
+    body: body === undefined ? null : JSON.stringify(body),
+  }).catch(() => {
+    const next = method === 'GET' ? '' : 'The action may have been carried out: check before you repeat it.';
+    throw new ApiError({ ...UNREACHABLE, next });
+  });
   if (response.ok) return response;
   const { status, statusText } = response;
   const given = (await response.json().catch(() => null)) as Partial<Problem> | null;

@@ -32,6 +32,8 @@ export interface AccessOptions extends TransportOptions {
    * that for compatibility. All other routes refuse remote requests unless there is a public URL.
    */
   readonly plainRemote: boolean;
+  /** Whether the holder of the page's token can be the local owner (`Person.isLocalOwner`). */
+  readonly hasLocalOwner?: boolean;
   /** The path of the YAML file that configures the identity provider, roles, tokens and passkeys. */
   readonly file?: string | null;
   /** Receives warnings and the codes for registering passkeys. */
@@ -59,7 +61,7 @@ export interface Access {
 export async function openAccess(options: AccessOptions): Promise<Access> {
   const { home, env, host, plainRemote, file = null, log = () => {} } = options;
   const transport = readTransport(options, log);
-  const { publicUrl } = transport;
+  const { publicUrl, basePath } = transport;
   const settings = file === null ? NO_SETTINGS : await readAccessFile(file, env);
   if (settings.oidc !== null && publicUrl === null)
     throw new InvalidOptionError('oidc needs --public-url, to which the provider returns after a sign-in');
@@ -69,9 +71,10 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
   // Without OIDC, the browser authenticates with a random token that is part of the console's URL.
   const pageToken = settings.oidc === null ? newToken() : null;
+  const ownerToken = options.hasLocalOwner === true && publicUrl === null && isLoopback(host) ? pageToken : null;
   const holders = tokenHolders(settings, [pageToken, programToken(home, env)], publicUrl === null ? loginName() : 'token:api');
   const passkeys = settings.requirePasskey ? await openPasskeys(home, publicUrl, log) : null;
-  const signIn = settings.oidc === null ? null : await openSignIn(settings.oidc, publicUrl!, log);
+  const signIn = settings.oidc === null ? null : await openSignIn(settings.oidc, publicUrl!, basePath, log);
 
   // A request with an `Authorization` header is identified by its token alone, and any other by its session cookie.
   const authenticate = (request: IncomingMessage): Person | null =>
@@ -112,7 +115,9 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
       // to finish, so that their callers learn the outcome.
       const openResponses = incoming.method === 'GET' && !outgoing.closed ? signIn?.findSession(incoming)?.responses : undefined;
       if (openResponses?.has(outgoing) === false) openResponses.add(outgoing.once('close', () => openResponses.delete(outgoing)));
-      return authenticate(incoming);
+      const person = authenticate(incoming);
+      const isLocalOwner = ownerToken !== null && hasToken(incoming.headers, ownerToken) && !isProxied(incoming);
+      return person !== null && isLocalOwner ? { ...person, isLocalOwner } : person;
     },
     async authorize(person, role, http) {
       requireRole(person, role);
@@ -120,9 +125,15 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     },
     url(origin) {
       const base = publicUrl ?? (passkeys === null ? origin : `http://localhost:${new URL(origin).port || 80}`);
-      return pageToken === null ? `${base}/` : `${base}/#k=${pageToken}`;
+      return pageToken === null ? `${base}${basePath}/` : `${base}${basePath}/#k=${pageToken}`;
     },
   };
+}
+
+/** Whether a request shows that a proxy passed it on: by a header of the proxy's own, or by the port that the client used. */
+function isProxied({ headers, socket }: IncomingMessage): boolean {
+  const hasProxyHeader = Object.keys(headers).some((name) => /^(?:forwarded|via|x-real-ip|x-forwarded-.*)$/.test(name));
+  return hasProxyHeader || Number(/:(\d+)$/.exec(headers.host ?? '')?.[1] ?? 80) !== socket.localPort;
 }
 
 function requireRole(person: Person, role: Role): Person {

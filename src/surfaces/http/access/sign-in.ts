@@ -11,10 +11,9 @@ import { openProvider } from './provider.ts';
 import { type Session, Sessions } from './sessions.ts';
 
 export const CALLBACK = '/auth/callback';
-// With the `__Host-` prefix, no other host of the same domain can set these cookies.
-const SESSION_COOKIE = '__Host-skein-session';
+const SESSION_COOKIE = 'skein-session';
 /** The cookie with the random value that identifies a sign-in in progress. */
-const ATTEMPT_COOKIE = '__Host-skein-sign-in';
+const ATTEMPT_COOKIE = 'skein-sign-in';
 const ATTEMPT_MS = 600_000;
 
 export interface SignIn {
@@ -22,8 +21,24 @@ export interface SignIn {
   findSession(request: IncomingMessage): Session | null;
 }
 
-export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
-  const provider = await openProvider(settings, origin + CALLBACK, log);
+export async function openSignIn(
+  settings: OidcSettings,
+  origin: string,
+  basePath: string,
+  log: (line: string) => void,
+): Promise<SignIn> {
+  const provider = await openProvider(settings, origin + basePath + CALLBACK, log);
+  // With `__Host-`, no other host of the same domain can set a cookie. But that prefix demands `Path=/`, which under a base path
+  // would send the session to every other application of the host.
+  const prefix = basePath === '' ? '__Host-' : '__Secure-';
+  const readCookie = ({ headers }: IncomingMessage, name: string): string =>
+    new RegExp(`(?:^|; *)${prefix}${name}=([\\w-]+)`).exec(headers.cookie ?? '')?.[1] ?? '';
+  const setCookie = (http: Http, name: string, value: string, ms: number): void => {
+    // The attempt cookie is `Lax`, because it must arrive with the redirect from the provider, which is another site.
+    const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict';
+    const attributes = `Max-Age=${Math.ceil(ms / 1000)}; Path=${basePath}/; HttpOnly; Secure; SameSite=${sameSite}`;
+    http.header('Set-Cookie', `${prefix}${name}=${value}; ${attributes}`, { append: true });
+  };
   const sessions = new Sessions();
   // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF. `SameSite`
   // alone is not enough, because a browser also sends the cookie from other ports and hosts of the same site. So a request other
@@ -50,7 +65,7 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
       throw new ApiError(403, 'forbidden', `${person.name} has no role here. Ask the person who runs this server for one.`);
     }
     setCookie(http, SESSION_COOKIE, sessions.begin(person, settings.sessionMs), settings.sessionMs);
-    return http.redirect('/', 303);
+    return http.redirect(`${basePath}/`, 303);
   }
 
   return {
@@ -68,22 +83,11 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   };
 }
 
-function readCookie({ headers }: IncomingMessage, name: string): string {
-  return new RegExp(`(?:^|; *)${name}=([\\w-]+)`).exec(headers.cookie ?? '')?.[1] ?? '';
-}
-
-function setCookie(http: Http, name: string, value: string, ms: number): void {
-  // The attempt cookie is `Lax`, because it must arrive with the redirect from the provider, which is another site.
-  const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict';
-  const cookie = `${name}=${value}; Max-Age=${Math.ceil(ms / 1000)}; Path=/; HttpOnly; Secure; SameSite=${sameSite}`;
-  http.header('Set-Cookie', cookie, { append: true });
-}
-
 function failurePage(http: Http, error: unknown): Response | Promise<Response> {
   if (!(error instanceof ApiError)) throw error;
   // prettier-ignore
   const page = html`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Sign-in failed · Skein</title><link rel="stylesheet" href="/console.css">
-<main class="gate"><h1>Sign-in failed</h1><p>${error.problem.detail}</p><p><a class="button primary" href="/auth/login">Try again</a></p></main></html>`;
+<title>Sign-in failed · Skein</title><link rel="stylesheet" href="../console.css">
+<main class="gate"><h1>Sign-in failed</h1><p>${error.problem.detail}</p><p><a class="button primary" href="login">Try again</a></p></main></html>`;
   return http.html(page, error.problem.status as ContentfulStatusCode);
 }

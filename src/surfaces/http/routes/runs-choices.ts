@@ -1,11 +1,13 @@
 /**
  * What a client may choose for a run, and the arguments of `skein plan` and `skein run` for such a choice. A client never
- * supplies a command: it names agents of `skein.yaml` and a file of the repository, and its own text stays plain text.
+ * supplies a command: it names agents of `skein.yaml` and a file of the repository, and its own text stays plain text. The local
+ * owner may also name an installed preset, as they could in their terminal.
  */
 import { lstat, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { agentsOnPath } from '../../../features/run/agents/io/index.ts';
 import { isSwitchedOff } from '../../../features/run/config/evidence.ts';
 import { resolveSettings, type SkeinFile } from '../../../features/run/config/index.ts';
 import { listTaskFiles } from '../../../features/run/tasks/task-file-candidates.ts';
@@ -14,6 +16,7 @@ import { encodeTasks } from '../../shared/calls.ts';
 import { skeinFile } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, unwrap } from '../errors.ts';
+import type { Person } from '../person.ts';
 
 const NO_FLAGS = { words: [], text: () => null, all: () => [], on: () => false };
 
@@ -26,7 +29,7 @@ export const CHOICE = {
     Type.String({ pattern: '\\S', maxLength: 32_000, description: 'Plain text, whose first line is the title' }),
   ),
   file: Type.Optional(Type.String({ description: 'Instead of `task`: a task file, relative to the top of the repository' })),
-  agents: Type.Array(Type.String(), { minItems: 1, maxItems: 64, uniqueItems: true, description: 'Names from `skein.yaml`' }),
+  agents: Type.Array(Type.String(), { minItems: 1, maxItems: 64, uniqueItems: true, description: 'Names from `/run-options`' }),
   costMax: Type.Optional(CostMax),
   reproduce: Type.Optional(
     Type.Boolean({ description: 'Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says' }),
@@ -69,10 +72,26 @@ export async function readConfiguration(context: ApiContext): Promise<Configurat
   };
 }
 
-export function requireAgents({ repository, agents }: Configuration): void {
-  if (Object.keys(agents).length > 0) return;
+/** The agents that this person may start. Throws if there is none. */
+export function offeredAgents(
+  { surface }: ApiContext,
+  { isLocalOwner }: Person,
+  { repository, agents }: Configuration,
+): { readonly name: string; readonly description: string; readonly isPreset?: true }[] {
+  const installed = isLocalOwner === true ? agentsOnPath(surface.env['PATH'] ?? '') : [];
+  const offered = [
+    ...Object.entries(agents).map(([name, { description = '' }]) => ({ name, description })),
+    ...installed
+      .filter(({ name }) => !Object.hasOwn(agents, name))
+      .map(({ name }) => ({ name, description: 'Installed on this machine', isPreset: true as const })),
+  ];
+  if (offered.length > 0) return offered;
   throw new ApiError(409, 'no-agents', `no agent is defined in ${join(repository, 'skein.yaml')}`, {
-    details: ['Only the agents that this file defines can be started here.'],
+    details: [
+      isLocalOwner === true
+        ? "No preset's program is on the console's PATH either."
+        : 'Only the agents that this file defines can be started here.',
+    ],
     next: 'Create or edit the file, and add for example: agents: { claude: { preset: claude } }',
   });
 }
@@ -89,15 +108,16 @@ export function costArguments({ costMax: ceiling }: Configuration, costMax: numb
 /** Validates a choice, and returns the arguments that follow the command's name, and the command's input. */
 export async function choiceArguments(
   context: ApiContext,
+  person: Person,
   { task, file, agents, costMax, reproduce }: Static<typeof Choice>,
 ): Promise<{ readonly args: readonly string[]; readonly stdin: string }> {
   if ((task === undefined) === (file === undefined)) throw new ApiError(422, 'invalid-request', 'give either "task" or "file"');
   const configuration = await readConfiguration(context);
-  requireAgents(configuration);
+  const offered = offeredAgents(context, person, configuration).map(({ name }) => name);
   // `--agent` would run any other name as a command.
-  const unknown = agents.find((name) => !Object.hasOwn(configuration.agents, name));
+  const unknown = agents.find((name) => !offered.includes(name));
   if (unknown !== undefined) {
-    const next = `Choose among: ${Object.keys(configuration.agents).join(', ')}.`;
+    const next = `Choose among: ${offered.join(', ')}.`;
     throw new ApiError(422, 'invalid-request', `skein.yaml defines no agent ${JSON.stringify(unknown)}`, { next });
   }
   const flags = [...agents.map((name) => `--agent=${name}`), ...costArguments(configuration, costMax)];

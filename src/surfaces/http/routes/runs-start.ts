@@ -12,7 +12,7 @@ import { runDetached } from '../detached-commands.ts';
 import { ApiError } from '../errors.ts';
 import { IDEMPOTENCY, idempotencyKeyHeader } from '../fleet-requests.ts';
 import { type Route, route } from '../route.ts';
-import { CHOICE, Choice, choiceArguments, costArguments, CostMax, readConfiguration, requireAgents } from './runs-choices.ts';
+import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents, readConfiguration } from './runs-choices.ts';
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
 
@@ -48,7 +48,15 @@ export const RUN_START_ROUTES: readonly Route[] = [
     role: 'operator',
     response: Type.Object(
       {
-        agents: Type.Array(Type.Object({ name: Text, description: Text })),
+        agents: Type.Array(
+          Type.Object({
+            name: Text,
+            description: Text,
+            isPreset: Type.Optional(
+              Type.Literal(true, { description: 'Installed, but not in `skein.yaml`. Only for the local owner' }),
+            ),
+          }),
+        ),
         files: Type.Array(Text, { description: `The first ${FILES_MAX}, the likeliest first` }),
         filesTotal: Count,
         costMax: Usd,
@@ -57,11 +65,10 @@ export const RUN_START_ROUTES: readonly Route[] = [
       },
       { title: 'RunOptions' },
     ),
-    async handle({ context }) {
+    async handle({ context, person }) {
       const configuration = await readConfiguration(context);
-      requireAgents(configuration);
+      const agents = offeredAgents(context, person, configuration);
       const { repository, costMax, costDayMax, reproduce = true } = configuration;
-      const agents = Object.entries(configuration.agents).map(([name, { description = '' }]) => ({ name, description }));
       const files = await listTaskFiles(repository);
       return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, costMax, costDayMax, reproduce };
     },
@@ -75,7 +82,7 @@ export const RUN_START_ROUTES: readonly Route[] = [
     body: Choice,
     response: Plan,
     async handle({ context, person, body }) {
-      const { args, stdin } = await choiceArguments(context, body);
+      const { args, stdin } = await choiceArguments(context, person, body);
       const planned = await context.command<PlanDocument>(person, ['plan', ...args], stdin);
       if (planned.tasks.length === 0)
         throw new ApiError(409, 'refused', `${body.file ?? 'the text'} has no task that is still to do`, {
@@ -105,7 +112,7 @@ export const RUN_START_ROUTES: readonly Route[] = [
       return shareWhilePending(context, `${id} ${plan}`, async () => {
         const earlier = await effect();
         if (earlier !== undefined) return earlier;
-        const { args, stdin } = await choiceArguments(context, choice);
+        const { args, stdin } = await choiceArguments(context, person, choice);
         return runDetached(context, { person, args: ['run', `--plan=${plan}`, `--id=${id}`, ...args], stdin, effect });
       });
     },

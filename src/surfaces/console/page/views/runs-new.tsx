@@ -84,6 +84,8 @@ export function NewRunView(): View {
 }
 
 function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: Options): View {
+  const configured = agents.filter(({ isPreset }) => isPreset !== true);
+  const onlyChoice = [configured, agents].find(({ length }) => length === 1)?.[0]!.name;
   const [isFile, setIsFile] = useState(false);
   const [planned, setPlanned] = useState<Planned | null>(null);
   const { isPending, problem, start } = useAction();
@@ -138,10 +140,10 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
             ))}
           </datalist>
           <fieldset>
-            <legend>Agents from skein.yaml</legend>
+            <legend>Agents</legend>
             {agents.map(({ name, description }) => (
               <label key={name}>
-                <input type="checkbox" name="agent" value={name} defaultChecked={agents.length === 1} />
+                <input type="checkbox" name="agent" value={name} defaultChecked={name === onlyChoice} />
                 <span>
                   <b>{name}</b> <span class="dim">{escapeInvisible(description)}</span>
                 </span>
