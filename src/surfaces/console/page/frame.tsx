@@ -175,7 +175,7 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
       <span class="where" title={directory}>
         {directory.split('/').at(-1)}
       </span>
-      {areas.some(({ views }) => views?.['/search'] !== undefined) && <MessageSearch />}
+      {areas.some(({ views }) => views?.['/search'] !== undefined) && <TopSearch />}
       <span class={`connection tone-${isLost ? 'bad' : 'ok'}`} data-state={isLost ? 'disconnected' : 'connected'}>
         {isLost ? 'disconnected' : 'live'}
       </span>
@@ -232,7 +232,7 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
 }
 
 /** The search box of the top bar. On a phone only its link to the search page is shown. */
-function MessageSearch(): View {
+function TopSearch(): View {
   const input = useRef<HTMLInputElement>(null);
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -241,15 +241,10 @@ function MessageSearch(): View {
   };
   return (
     <form class="top-search" onSubmit={submit}>
-      <a class="tool" href={link('/search')} aria-label="Look up a message">
+      <a class="tool" href={link('/search')} aria-label="Look up a task or message">
         <Icon name="search" />
       </a>
-      <input
-        ref={input}
-        aria-label="Find anywhere"
-        placeholder="Find a message by id, user, key, error or text"
-        enterkeyhint="search"
-      />
+      <input ref={input} aria-label="Find anywhere" placeholder="Find a task, a message or a user" enterkeyhint="search" />
     </form>
   );
 }

@@ -61,9 +61,11 @@ interface FilterBarProps {
   /** The names of the filters that the page already displays elsewhere. They get no chip. */
   readonly shown?: readonly string[];
   readonly actions?: Content;
+  /** Whether the page also searches coding tasks for the text. */
+  readonly findsTasks?: boolean;
 }
 
-export function FilterBar({ filter, children, shown = [], actions }: FilterBarProps): View {
+export function FilterBar({ filter, children, shown = [], actions, findsTasks }: FilterBarProps): View {
   const [isAdding, setAdding] = useState(false);
   // If `since` is unset or one of the presets, the Time menu shows it. A custom time is shown as a chip instead.
   const isPresetAge = AGES.some(([age]) => age === (filter.since ?? ''));
@@ -73,7 +75,10 @@ export function FilterBar({ filter, children, shown = [], actions }: FilterBarPr
   return (
     <>
       <div class="row search-bar">
-        <Search label="Find a message" placeholder="Id, user, key, attribute, error or text" />
+        <Search
+          label={findsTasks === true ? 'Find a task or message' : 'Find a message'}
+          placeholder={findsTasks === true ? 'Task, id, user, key, error or text' : 'Id, user, key, attribute, error or text'}
+        />
         {children}
         {isPresetAge && <Select label="Time" param="since" options={AGES} />}
         <button type="button" class="button" aria-expanded={isAdding} onClick={() => setAdding(!isAdding)}>

@@ -1,10 +1,11 @@
-/** The search for messages across all fleets, and the routes to the pages for dead letters and for one end user. */
+/** The search for coding tasks and for the messages of all fleets, and the routes to the pages for dead letters and for one end user. */
 import { type Area, Empty, endpoint, link, PageHeader, usePaged, type View } from '../ui.ts';
 import { DeadLetterView } from './dead-letters.tsx';
 import { notices } from './fleets-parts.tsx';
 import { DataSearch, NoIndexedMatch } from './search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
+import { TaskMatches } from './search-tasks.tsx';
 import { UserView } from './user.tsx';
 
 export const SEARCH: Area = {
@@ -18,14 +19,15 @@ function SearchView(): View {
   const empty = filter.q === undefined ? <Empty title={title} /> : <NoIndexedMatch />;
   return (
     <>
-      <PageHeader title="Search" lede="The messages of all fleets: unfinished ones first, and then the newest.">
+      <PageHeader title="Search" lede="Coding tasks by id or title, and the messages of all fleets: unfinished ones first.">
         <a class="button" href={link('/dead-letters', { ...filter, state: '' })}>
           Dead letters
         </a>
       </PageHeader>
-      <FilterBar filter={filter}>
+      <FilterBar filter={filter} findsTasks>
         <StateFilter />
       </FilterBar>
+      {filter.q !== undefined && <TaskMatches text={filter.q} />}
       {notices(messages.data?.notes)}
       <MessageTable paged={messages} empty={empty} showsFleet />
       <DataSearch filter={filter} indexed={messages} />
