@@ -1,5 +1,11 @@
 // Starts, watches, resumes and retries runs in the console. The tests build on each other.
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { rememberRuns } from '../../../src/features/run/history/run-memory.ts';
+import { openMemory } from '../../../src/index.ts';
+import { scratchProject } from '../../manual/examples.ts';
+import { ask } from '../http/access-fixture.ts';
 import { type Api, startApi } from '../http/fixture.ts';
 import { startScene } from '../http/runs-start-fixture.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
@@ -122,3 +128,76 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     expect(await scene.ledger('3')).toContainEqual(expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }));
   });
 });
+
+it.skipIf(noChromium)(
+  'with Chromium, only the local owner starts an installed preset, and finds its task and its model',
+  { timeout: 400_000 },
+  async () => {
+    const stream = readFileSync(new URL('../../../src/features/run/agents/io/recordings/claude.jsonl', import.meta.url), 'utf8');
+    const project = scratchProject({
+      git: true,
+      files: { Makefile: 'test:\n\ttrue\n', 'tools/claude': `#!/bin/sh\necho fixed > parser.txt\ncat <<'END'\n${stream}END\n` },
+    });
+    const env = { PATH: `${join(project.directory, 'tools')}:${project.env.PATH}`, SKEIN_API_TOKEN: 'the-token-of-a-program' };
+    const server = project.start('exec skein console', { env });
+    onTestFinished(async () => void (await server.stop()));
+    const [url, origin, key] = await server.waitFor(/(http:[^"#]+)\/#k=([\w-]+)/);
+    const owner = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
+    const choice = { task: 'x', agents: ['claude'] };
+    const post = async (path, headers, body) =>
+      (await ask(`${origin}/api/v1${path}`, { ...owner, ...headers }, 'POST', JSON.stringify(body))).json;
+    for (const other of [
+      { authorization: `Bearer ${env.SKEIN_API_TOKEN}` },
+      { 'x-forwarded-for': '127.0.0.1' },
+      { host: 'localhost:1' },
+    ])
+      expect([
+        (await ask(`${origin}/api/v1/run-options`, { ...owner, ...other })).json.code,
+        (await post('/run-plans', other, choice)).code,
+        (await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code,
+      ]).toEqual(['no-agents', 'no-agents', 'no-agents']);
+    for (const name of ['claude --model x', 'sh:true'])
+      expect((await post('/run-plans', {}, { ...choice, agents: [name] })).status).toBe(422);
+
+    const ui = await openConsole(url);
+    onTestFinished(() => ui.close());
+    await ui.goto('/runs/new');
+    await ui.page.getByLabel('Task; its first line').fill('Fix the <b>parser</b>');
+    await ui.page.getByRole('checkbox', { name: 'claude' }).check();
+    await ui.page.getByLabel('Write a reproduction').uncheck();
+    await ui.press('Show plan');
+    await ui.see('claude -p', '.runs-plan');
+    await ui.checkScreen('owner-new-run');
+    await ui.press('Start 1 task');
+    await ui.until(async () =>
+      expect((await ask(`${origin}/api/v1/runs`, owner)).json.items).toMatchObject([{ phase: 'finished' }]),
+    );
+
+    await ui.page.getByLabel('Find anywhere').fill('PARSER');
+    await ui.page.keyboard.press('Enter');
+    await ui.see('Fix the <b>parser</b>', '[aria-label=Tasks]');
+    await ui.checkScreen('search-tasks');
+    await ui.page.getByRole('link', { name: 'Fix the' }).click();
+    expect(await ui.hash()).toMatch(/^#\/runs\/1\/tasks\/fix/);
+
+    const { models } = (await ask(`${origin}/api/v1/spending`, owner)).json;
+    expect(models.items).toMatchObject([{ name: 'claude-sonnet', usd: 0.042318 }]);
+
+    expect(await rememberRuns(project.directory)).toBe(1);
+    const notes = await openMemory({ home: join(project.directory, '.skein'), host: 'notes' });
+    await notes.learn({ text: 'The parser reads decimal numbers' });
+    await notes.close();
+    await ui.goto('/memory');
+    await ui.see('reads decimal numbers', 'tbody');
+    await ui.page.getByRole('combobox', { name: 'Memory' }).selectOption('Default');
+    await ui.see('Nothing found', '.view');
+    await ui.page.getByRole('combobox', { name: 'Scope' }).selectOption('Skein’s notes on runs');
+    await ui.see('an attempt of claude takes', 'tbody');
+    await ui.checkScreen('memory-run-facts');
+
+    // An agent of skein.yaml is everybody's, and still no preset is.
+    project.write({ 'skein.yaml': 'agents: { fast: { preset: claude } }' });
+    const refusal = await post('/run-plans', { authorization: `Bearer ${env.SKEIN_API_TOKEN}` }, choice);
+    expect(refusal).toMatchObject({ status: 422, next: 'Choose among: fast.' });
+  },
+);

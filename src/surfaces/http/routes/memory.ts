@@ -72,11 +72,12 @@ export const MEMORY_ROUTES: readonly Route[] = [
       memory: Type.Optional(Type.String({ description: 'Default: the memory without a name' })),
       q: Type.Optional(Type.String({ description: 'Default: the newest memories' })),
       scope: Type.Optional(Type.String()),
+      exceptScope: Type.Optional(Type.String({ description: 'Without `scope`: searches every scope but this one' })),
       user: Type.Optional(Type.String({ minLength: 1, description: "Only this end user's memories. Needs the operator role" })),
       limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100, default: 25 })),
     }),
     response: Type.Object({ items: Type.Array(Hit), gaps: Texts, scopes: Texts }),
-    async handle({ context, person, query: { memory, q = '', scope, user, limit = 25 }, authorize }) {
+    async handle({ context, person, query: { memory, q = '', scope, exceptScope, user, limit = 25 }, authorize }) {
       if (user !== undefined) await authorize('operator');
       const target = memoryTargets(context.home).find(({ options }) => options.host === memory);
       if (target === undefined) throw notFound(`there is no memory ${memory === undefined ? 'without a name' : `"${memory}"`}`);
@@ -92,7 +93,7 @@ export const MEMORY_ROUTES: readonly Route[] = [
           scope === undefined && all.length < stored.length
             ? ['Private scopes require the operator role, and were not searched.']
             : [];
-        const chosen = scope === undefined ? all : [scope];
+        const chosen = scope === undefined ? all.filter((name) => name !== exceptScope) : [scope];
         const wanted = user === undefined ? chosen : userScopes(chosen, user);
         const scopes = searchedScopes(wanted);
         if (scopes.length < wanted.length)

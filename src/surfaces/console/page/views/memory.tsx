@@ -21,10 +21,13 @@ import {
   type Schema,
   Search,
   Select,
+  setQuery,
   Split,
   Table,
   Time,
   useData,
+  useEffect,
+  useRef,
   type View,
   type ViewProps,
   escapeInvisible,
@@ -37,6 +40,8 @@ import './memory.css';
 const LIMIT = 100;
 /** The name of an end user's scope has a hash of their id, which tells a reader nothing. */
 const USER_SCOPE = 'instance/~user/';
+/** Where Skein keeps its notes for planning runs, in the default memory. They are shown only if this scope is selected. */
+const RUN_NOTES_SCOPE = 'agent/skein';
 
 type Memory = Schema<'Memory'>;
 type Hit = Schema<'MemoryHit'>;
@@ -65,9 +70,18 @@ function Memories({ query }: ViewProps): View {
 function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
   const name = query['memory'] ?? memories[0]!.name;
   const memory = memories.find((one) => one.name === name);
-  const found = useData(
-    endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], user: query['user'], limit: LIMIT }),
-  );
+  const exceptScope = name === null ? RUN_NOTES_SCOPE : undefined;
+  const { q, scope, user } = query;
+  const found = useData(endpoint('/memories/search', { memory: name, q, scope, user, exceptScope, limit: LIMIT }));
+  // Unless the URL says what to show, move on to the first memory in which something was learned.
+  const isOpening = useRef(Object.keys(query).length === 0);
+  useEffect(() => {
+    if (!isOpening.current || found.data === undefined) return;
+    const next = found.data.items.length === 0 ? memories[memories.indexOf(memory!) + 1] : undefined;
+    isOpening.current = next !== undefined;
+    if (next !== undefined) setQuery({ memory: next.name });
+  }, [found.data]);
+  const scopes = (found.data?.scopes ?? []).filter((one) => !one.startsWith(USER_SCOPE));
   const current = found.data?.items.find(({ id }) => id === query['id']);
   const columns: readonly Column<Hit>[] = [
     {
@@ -108,7 +122,10 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
         <Select
           label="Scope"
           param="scope"
-          options={[['', 'All'], ...(found.data?.scopes ?? []).filter((one) => !one.startsWith(USER_SCOPE))]}
+          options={[
+            ['', scopes.includes(exceptScope ?? '') ? 'All but Skein’s notes' : 'All'],
+            ...scopes.map((one) => [one, one === exceptScope ? 'Skein’s notes on runs' : one] as const),
+          ]}
         />
         {memory?.encrypted === true && <Badge>encrypted</Badge>}
         {memory?.ledger != null && <a href={link(path`/ledger/${memory.ledger}`)}>Ledger of this memory</a>}
