@@ -44,6 +44,7 @@ export interface ConversationTurn extends Pick<FleetMessage, 'id' | 'state' | 'a
   /** Its model calls, other steps and approvals, in order. `id` is that of the event in the message's timeline. */
   readonly steps: readonly (Pick<TimelineEvent, 'id' | 'name' | 'status' | 'detail' | 'cost'> & {
     readonly kind: 'model' | 'step' | 'approval';
+    readonly hasPrompt?: boolean;
   })[];
 }
 
@@ -129,13 +130,14 @@ async function readTurn(deployment: Deployment, message: FleetMessage): Promise<
     question: toSaid(message, data),
     answer: toSaid(message, streamed.length === 0 ? result : { data: streamed.join(''), isLarge: false }),
     cost: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
-    steps: events.filter(isShown).map(({ id: event, kind, name, status, detail, cost, model }) => ({
+    steps: events.filter(isShown).map(({ id: event, kind, name, status, detail, cost, model, input: prompt }) => ({
       id: event,
       kind: kind === 'approval' ? kind : model === undefined ? 'step' : 'model',
       name: model?.name ?? name,
       status,
       detail,
       ...(cost && { cost }),
+      ...(model && { hasPrompt: prompt !== undefined }),
     })),
   };
 }

@@ -2,6 +2,8 @@
 import { createHash } from 'node:crypto';
 import { checkArgument, is } from '../core/kernel/options.ts';
 
+export { displayName } from '../core/structures/plain-names.ts';
+
 /** The address of a host, `host:<realm>/<id>`. It depends only on the realm and the name, so any process can compute it. */
 export function hostAddress(realm: string, name: string): string {
   checkArgument('hostAddress', 'realm', realm, is.string);
@@ -12,18 +14,6 @@ export function hostAddress(realm: string, name: string): string {
 /** The host's id: 12 hex digits hashed from the realm and the name. A name that already has this form is used as it is. */
 export function hostId(realm: string, name: string): string {
   return /^[0-9a-f]{12}$/.test(name) ? name : createHash('sha256').update(`${realm}\n${name}`).digest('hex').slice(0, 12);
-}
-
-/**
- * Converts the stored name of a ledger or a halt scope to the name that people see, such as `host/flow/shop` to `fleet/shop`.
- * Records and JSON documents keep the stored name.
- */
-export function displayName(stored: string): string {
-  if (stored === 'global') return 'everything';
-  return stored
-    .replace(/^host\/flow\//, 'fleet/')
-    .replace(/^host\/memory\/fleet-([a-z\d-]+)$/, 'fleet/$1/memory')
-    .replace(/^host\/fleet\/fleet-([a-z\d-]+)$/, 'fleet/$1/shard');
 }
 
 /** Reverses `displayName` for the parts of a fleet. `flow/NAME` means the same as `fleet/NAME`. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { describeApproval } from './data-summary.ts';
+import { describeApproval, toolArguments } from './data-summary.ts';
 
 const call = (input, user) =>
   describeApproval({ fleet: 'desk', agents: [], type: 'skein.intent.tool.v1', user, data: { tool: 'refund', input } });
@@ -15,4 +15,18 @@ it('quotes a text that could pass for other fields, and marks what it leaves out
   expect(call({ order: '17, amount 1' }, 'ada: x')).toBe('desk wants to call refund for the user "ada: x": order "17, amount 1"');
   const long = call({ note: '😀'.repeat(500), amount: 40 });
   expect([long.length < 250, long.at(-1), long.isWellFormed()]).toEqual([true, '…', true]);
+});
+
+it('lists every argument of a tool call, and quotes what could be misread', () => {
+  const input = { order: 'A 17', amount: 40, code: '40', 'a.b': ' x', items: [{ sku: 'A-1' }], tags: [], note: null };
+  expect(toolArguments('skein.intent.tool.v1', { tool: 'refund', input })!.map((field) => field.join(': '))).toEqual([
+    'order: A 17',
+    'amount: 40',
+    'code: "40"',
+    '"a.b": " x"',
+    'items[0].sku: A-1',
+    'tags: []',
+    'note: null',
+  ]);
+  expect(toolArguments('shop.intent.refund.v1', { tool: 'refund', input })).toBeNull();
 });

@@ -1,12 +1,14 @@
 /** Describes a message's data, and a request to approve it, in one line. The caller marks the invisible characters. */
 
 const SUMMARY_CHARS_MAX = 200;
-const TOOL_TYPE = 'skein.intent.tool.v1';
+export const TOOL_TYPE = 'skein.intent.tool.v1';
 /** Any other text is quoted, so that it cannot pass for further fields. */
 const PLAIN = /^[\p{L}\p{N}_@.+/|:-]*[\p{L}\p{N}]$/u;
 
 /** A value that is neither an object nor a list, with the keys that lead to it, as in `items.0.sku`. */
 export type DataField = readonly [path: string, value: unknown];
+
+export type ExactField = readonly [path: string, text: string];
 
 export interface ApprovalSubject {
   readonly fleet: string;
@@ -27,6 +29,32 @@ export function describeApproval({ fleet, agents, type, user, data }: ApprovalSu
   const details = summarizeFields(dataFields(type === TOOL_TYPE ? input : data));
   const owner = user === undefined ? '' : ` for the user ${formatValue(user)}`;
   return `${fleet} wants to ${action}${owner}${details === '' ? '' : `: ${details}`}`;
+}
+
+/**
+ * A tool call that waits for approval, as a title and all of its arguments. Null for any other message, and if the data was not
+ * loaded.
+ */
+export function describeToolCall(subject: ApprovalSubject): { readonly title: string; readonly fields: ExactField[] } | null {
+  const fields = toolArguments(subject.type, subject.data);
+  return fields && { title: describeApproval({ ...subject, data: { tool: (subject.data as { tool: string }).tool } }), fields };
+}
+
+/** Null unless this is the data of a tool call. */
+export function toolArguments(type: string, data: unknown): ExactField[] | null {
+  const { tool, input } = Object(data) as { readonly tool?: unknown; readonly input?: unknown };
+  if (type !== TOOL_TYPE || typeof tool !== 'string') return null;
+  return input == null || JSON.stringify(input) === '{}' ? [] : exactFields(input, '');
+}
+
+/** Leaves nothing out, and quotes a key or a text that could be read as something else. */
+function exactFields(value: unknown, path: string): ExactField[] {
+  const entries = typeof value === 'object' && value !== null ? Object.entries(value) : [];
+  const pathTo = (key: string): string =>
+    Array.isArray(value) ? `${path}[${key}]` : `${path}${path && '.'}${/^[\w-]+$/.test(key) ? key : JSON.stringify(key)}`;
+  if (entries.length > 0) return entries.flatMap(([key, part]) => exactFields(part, pathTo(key)));
+  const isPlain = typeof value === 'string' && !/^$|^[\s"[{]|\s$|^(?:true|false|null|[-+.\de]+)$/.test(value);
+  return [[path || 'input', isPlain ? value : JSON.stringify(value)]];
 }
 
 export function* dataFields(data: unknown, path = ''): Generator<DataField> {

@@ -58,6 +58,38 @@ export function operationName(name: string): string {
   return name.replace(/^(?:call )?authorize (.+) [0-9a-f]{8}$/s, 'permission to use $1');
 }
 
+/**
+ * Converts the stored name of a ledger or a halt scope to the name that people see, such as `host/flow/shop` to `fleet/shop`.
+ * Records and JSON documents keep the stored name.
+ */
+export function displayName(stored: string): string {
+  if (stored === 'global') return 'everything';
+  return stored
+    .replace(/^host\/flow\//, 'fleet/')
+    .replace(/^host\/memory\/fleet-([a-z\d-]+)$/, 'fleet/$1/memory')
+    .replace(/^host\/fleet\/fleet-([a-z\d-]+)$/, 'fleet/$1/shard');
+}
+
+/** The agent of a message. Tool calls and outputs wait for approval at built-in agents, which are named for what they hold. */
+export function agentName(agent: string): string {
+  return agent === 'skein-tool' ? 'tool call' : agent === 'skein-output' ? 'output' : agent;
+}
+
+/** The reason for an approval, without the number by which a chat matches the request to its tool call. */
+export function approvalReason(reason: string): string {
+  return reason.replaceAll(/ \[call \d+(?:-[^\s\]]+)?\]/g, '');
+}
+
+/** Translates the ledger names in a sentence that Skein wrote. A part of a file's path is not one. */
+export function withDisplayNames(text: string): string {
+  return text.replaceAll(/(?<![\w./-])host\/(?:flow\/|(?:memory|fleet)\/fleet-)[\w-]+/g, displayName);
+}
+
+/** The description of a ledger entry or a journal record, with all of the above translated. */
+export function recordText(text: string): string {
+  return approvalReason(withDisplayNames(text)).replaceAll(/(?<![\w-])skein-(?:tool|output)(?![\w-])/g, agentName);
+}
+
 interface Failure {
   readonly reason: string;
   readonly detail: string;

@@ -3,6 +3,7 @@
  * With `--json`, or if stdout is not a terminal, stdout gets exactly one JSON document; otherwise it gets text.
  * `SKEIN_OUTPUT=text` asks for text without a terminal. Progress goes to stderr.
  */
+import { withDisplayNames } from '../../core/structures/plain-names.ts';
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import type { OpenFleet } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
@@ -116,7 +117,7 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
       ...problem.details.map((line) => `  ${clean(line)}`),
     ];
     if (problem.next !== '') lines.push(`${style.paint('dim', 'next:')}  ${clean(problem.next)}`);
-    surface.stderr.write(`${lines.join('\n')}\n`);
+    surface.stderr.write(`${withDisplayNames(lines.join('\n'))}\n`);
   }
   return EXIT[given.kind];
 }

@@ -114,7 +114,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await ui.signIn(api.urlAs('operator'), '/inbox');
     await ui.page.keyboard.press('H');
     await ui.page.selectOption('dialog select', 'host/flow/till');
-    await ui.see('It reaches: host/flow/till.', '.halt-plan');
+    await ui.see('It reaches: fleet/till.', '.halt-plan');
     await ui.page.getByLabel('Reason').fill(MARKUP);
     await ui.checkScreen('inbox-halt');
     await ui.page.$eval('.hold', (button) =>

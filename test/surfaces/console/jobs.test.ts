@@ -46,7 +46,8 @@ it.skipIf(noChromium)('with Chromium, each everyday job takes at most six intera
   }
 
   await job('start a task', async (act) => {
-    await see(`shop wants to call refund for the user ${ADA}: order A-17`, '.inbox-card h2');
+    await see(`shop wants to call refund for the user ${ADA}`, '.inbox-card h2');
+    await see(/order\s+A-17/, '.inbox-card .arguments');
     await look('inbox');
     await act(section('Runs'), press('New run'), fill('Task; its first line', `${TASK}\nparse("") returns NaN.`));
     await act(() => page.getByRole('checkbox', { name: 'coder' }).check(), press('Show plan'));

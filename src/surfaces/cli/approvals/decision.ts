@@ -1,5 +1,6 @@
 /** `skein approve` and `skein reject` for fleet messages that a policy holds for approval. */
 import { resolve } from 'node:path';
+import { TOOL_TYPE } from '../../../core/structures/data-summary.ts';
 import { decideApprovals } from '../../../operations/approvals.ts';
 import type { StoredApprovals } from '../../../operations/index.ts';
 import { failure } from '../../../platform/problem.ts';
@@ -28,9 +29,10 @@ export async function decideMessages(
   const approvals = await decideApprovals(waiting, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
   const text: Reply['text'] = (style) => [
     ...approvals.map(({ id, fleet, type, by, applied }) => {
-      const effect = decision === 'approve' ? 'is released' : 'becomes a dead letter';
+      const isToolCall = type === TOOL_TYPE;
+      const effect = decision === 'approve' ? 'is released' : isToolCall ? 'is denied' : 'becomes a dead letter';
       const when = applied === 'now' ? '' : ` when ${fleet} next starts`;
-      return `${style.paint('strong', id)} ${clean(`${decision === 'approve' ? 'approved' : 'rejected'} by ${by}: ${type} ${effect}${when}`)}`;
+      return `${style.paint('strong', id)} ${clean(`${decision === 'approve' ? 'approved' : 'rejected'} by ${by}: ${isToolCall ? 'the tool call' : type} ${effect}${when}`)}`;
     }),
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
   ];

@@ -1,4 +1,6 @@
 /** Renders the fleet messages that wait for approval, for `skein review`. */
+import { approvalReason } from '../../../core/structures/plain-names.ts';
+import { describeToolCall } from '../../../core/structures/data-summary.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { isApprovalId } from '../../../operations/approvals.ts';
@@ -27,14 +29,18 @@ export function messageLines({ approvals, unreadable }: NonNullable<Review['mess
   return [
     approvals.length === 0 ? 'no message waits for approval' : `${plural(approvals.length, 'message')} to review`,
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
-    ...approvals.flatMap(({ id, summary, reason, data, requestedAt, approve, reject }) => {
-      const text = JSON.stringify(data, null, 2);
+    ...approvals.flatMap((request) => {
+      const { id, summary, reason, data, requestedAt, approve, reject } = request;
+      const call = describeToolCall(request);
+      // The further lines of a text are marked, so that they cannot pass for other arguments.
+      const fields = call?.fields.map(([name, value]) => `${name}: ${value.replaceAll('\n', '\n  | ')}`);
+      const text = fields === undefined ? JSON.stringify(data, null, 2) : fields.join('\n') || 'no arguments';
       const isTruncated = !named && text.length > PREVIEW_CHARS_MAX;
       return [
         '',
         `${style.paint('strong', id)}  ${style.paint('dim', requestedAt)}`,
-        `  ${spellOut(summary)}`,
-        `  ${clean(reason)}`,
+        `  ${spellOut(call?.title ?? summary)}`,
+        `  ${clean(approvalReason(reason))}`,
         ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
         ...(isTruncated
           ? [

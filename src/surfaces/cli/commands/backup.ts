@@ -1,4 +1,5 @@
 /** `skein backup`: writes the state directory and Skein's git branches to one file or S3 object. */
+import { displayName } from '../../../core/structures/plain-names.ts';
 import { resolve } from 'node:path';
 import type { ArchiveStorage, BackupReport } from '../../../operations/backup/index.ts';
 import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
@@ -51,7 +52,7 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
           ]),
       ...left.map(({ path, why }) => style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`)),
       ...unverified.map(({ name: ledger, finding }) =>
-        style.paint('alarm', `  included, but fails verification: ${ledger}: ${clean(finding ?? '')}`),
+        style.paint('alarm', `  included, but fails verification: ${displayName(ledger)}: ${clean(finding ?? '')}`),
       ),
       style.paint('dim', `  manifest sha256  ${sha256}`),
       style.paint('dim', `  restore it with: skein restore ${clean(name)}`),

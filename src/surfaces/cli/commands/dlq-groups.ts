@@ -5,7 +5,7 @@
  * A `LetterStore` has the dead letters of one owner: a run or another host. In `LetterStores`, `main` is the store that the user
  * named or else the newest run's, `hosts` are the others, and `unreadable` describes those that could not be read.
  */
-import { failureName, operationName } from '../../../core/structures/plain-names.ts';
+import { agentName, failureName, operationName } from '../../../core/structures/plain-names.ts';
 import { allStores, type LetterStores, type SettledLetters, settleLetters } from '../../../operations/dead-letters.ts';
 import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '../../../operations/letter-groups.ts';
 import { displayName } from '../../../platform/host-address.ts';
@@ -27,7 +27,7 @@ export async function listGroups(stores: LetterStores, filter: LetterFilter): Pr
     document: { schema: 'skein.dead-letter-groups.v1', groups, unreadable: stores.unreadable },
     text: (style) => [
       ...groups.flatMap(({ id, count, place, agent, step, errorClass, pattern }) => [
-        `${id}  ${style.paint('strong', plural(count, 'dead letter'))}  ${clean(`${place}/${agent}${step === null ? '' : `, step "${operationName(step)}"`}`)}`,
+        `${id}  ${style.paint('strong', plural(count, 'dead letter'))}  ${clean(`${place}/${agentName(agent)}${step === null ? '' : `, step "${operationName(step)}"`}`)}`,
         `  ${style.paint('alarm', clean(failureName({ reason: errorClass, detail: '', type: '' })))}  ${clean(pattern)}`,
       ]),
       groups.length === 0 ? 'no dead letter matches' : `skein dlq retry --all --cause ${groups[0]!.id}`,
@@ -101,7 +101,8 @@ function planLines({ letters, effects }: LetterPlan, action: Action): string[] {
   return [
     `${plural(letters.length, 'dead letter')} will be ${action === 'retry' ? 'retried' : 'deleted with their stored steps'}.`,
     ...effects.map(
-      ({ keys, place, agent, summary }) => `  ${keys.length} of ${place}/${agent}${action === 'retry' ? `: ${summary}` : ''}`,
+      ({ keys, place, agent, summary }) =>
+        `  ${keys.length} of ${place}/${agentName(agent)}${action === 'retry' ? `: ${summary}` : ''}`,
     ),
   ];
 }

@@ -1,5 +1,5 @@
 /** `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the others. */
-import { contractName, failureKind, failureName, operationName } from '../../../core/structures/plain-names.ts';
+import { agentName, contractName, failureKind, failureName, operationName } from '../../../core/structures/plain-names.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import {
   allStores,
@@ -98,7 +98,7 @@ export function withTimes(letter: host.DeadLetter): object {
 /** The message's contract and the agent that it is for, or else the kind of letter. */
 export function letterSubject({ type, kind, audience }: host.DeadLetter): string {
   const agent = /^host:flow\/[^/]+\/flow\/(.+)$/.exec(audience)?.[1];
-  return type === '' ? kind : `${contractName(type)}${agent === undefined ? '' : ` for ${agent}`}`;
+  return type === '' ? kind : `${contractName(type)}${agent === undefined ? '' : ` for ${agentName(agent)}`}`;
 }
 
 /** One listing for each store, with its newest `keep` letters, oldest first. */

@@ -3,6 +3,7 @@
  * subject (`about`), a description (`what`) and a suggested fix (`next`). Its state is `fit` (passed), `less` (warning) or
  * `missing` (failed).
  */
+import { displayName } from '../../../core/structures/plain-names.ts';
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Fleet, Finding } from '../../../operations/repo/index.ts';
@@ -125,7 +126,7 @@ async function examineRepository(runs: Fleet, flags: Parsed, surface: Surface): 
 }
 
 function reportLines({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {
-  const findings = all.map((finding) => ({ ...finding, about: LABELS.get(finding.about) ?? finding.about }));
+  const findings = all.map((finding) => ({ ...finding, about: LABELS.get(finding.about) ?? displayName(finding.about) }));
   const notPassed = findings.filter(({ state }) => state !== 'fit');
   const passed = findings.filter(({ state }) => state === 'fit');
   const warnings = notPassed.filter(({ state }) => state === 'less').length;

@@ -2,6 +2,7 @@
  * `skein explain`: prints the history of a task, a message or a halt, from its first input to its outcome. The text tells what
  * happened in the user's terms. `--trace` and the JSON document have every recorded step.
  */
+import { recordText } from '../../../core/structures/plain-names.ts';
 import { participantName } from '../../../operations/halt-text.ts';
 import type { Explained } from '../../../operations/index.ts';
 import { explainTarget } from '../../../operations/targets.ts';
@@ -53,7 +54,7 @@ export async function explainCommand(flags: Parsed, surface: Surface): Promise<R
 
 function storyOf({ run, task, lines }: Explained): Passage[] {
   if (run !== null) return task === undefined ? [] : taskStory(run, task, lines);
-  return lines.flatMap(({ at, plain }) => (plain === undefined ? [] : [{ at, text: plain }]));
+  return lines.flatMap(({ at, plain }) => (plain === undefined ? [] : [{ at, text: recordText(plain) }]));
 }
 
 function passageLines({ at, text, details = [] }: Passage, start: number, style: Style): string[] {
@@ -68,6 +69,6 @@ function traceLines(lines: Explained['lines'], isHalt: boolean, style: Style): s
   return lines.map((line) => {
     const source = isHalt || DERIVED_KINDS.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
     const lead = `${clock(line.at - lines[0]!.at).padStart(8)}  ${source.padEnd(10)}  ${line.kind.padEnd(16)}`;
-    return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
+    return `  ${style.paint('dim', lead)}  ${clean(recordText(`${isHalt ? participantName(line.who) : line.who}: ${line.what}`))}`;
   });
 }

@@ -3,6 +3,7 @@
  * says how many entries of some kind there are, and cites the first and the last. Recorded text is escaped, so that it stays text
  * wherever the document is rendered.
  */
+import { displayName, recordText } from '../../../core/structures/plain-names.ts';
 import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/summary.ts';
@@ -98,7 +99,7 @@ function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
       row.count === 1
         ? ''
         : ` (and ${row.count - 1} more of this kind in the next ${formatDuration(row.last.at - row.first.at)})`;
-    return [iso(row.first.at), row.kind, escapeMarkdown(row.text) + more, citeRange(row)];
+    return [iso(row.first.at), row.kind, escapeMarkdown(recordText(row.text)) + more, citeRange(row)];
   });
   const rest = `${plural(omitted, 'later event')} did not fit, and ${omitted === 1 ? 'is' : 'are'} counted under Impact. Narrow the period with \`--since\` and \`--until\`.`;
   return section('Timeline', [...table(['Time', 'Kind', 'Event', 'Entries'], rows), ...(omitted === 0 ? [] : ['', rest])]);
@@ -106,7 +107,7 @@ function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
 
 function formatEvidence({ ledgers, findings }: Postmortem): readonly string[] {
   const rows = ledgers.map(({ name, entries, witnessed, unreadable, finding }) => [
-    escapeMarkdown(name),
+    escapeMarkdown(displayName(name)),
     String(entries),
     String(witnessed),
     String(unreadable),
@@ -133,7 +134,7 @@ function citeRange({ count, first, last }: Counted): string {
 }
 
 function cite({ ledger, entry }: Citation): string {
-  return `\`${clean(ledger).replaceAll(/[`|]/g, ' ')}#${entry}\``;
+  return `\`${clean(displayName(ledger)).replaceAll(/[`|]/g, ' ')}#${entry}\``;
 }
 
 /** Escapes the characters that Markdown would interpret, including list and heading markers at the start. */

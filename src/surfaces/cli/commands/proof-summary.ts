@@ -1,4 +1,5 @@
 /** Tells in a few lines what a verified proof shows. It uses only the proved facts. */
+import { recordText } from '../../../core/structures/plain-names.ts';
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
@@ -23,7 +24,7 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
       ? (sharedValues.restoreReadably(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json)
       : value;
     const text = describeFact({ ...fact, value: whole }, isNew);
-    return text === null ? [] : [`${iso(fact.time)}  ${clean(text)}`];
+    return text === null ? [] : [`${iso(fact.time)}  ${clean(recordText(text))}`];
   });
   const unreadable = facts.filter(({ key, value }) => key === null && typeof value === 'string').length;
   return unreadable === 0 ? lines : [...lines, `${plural(unreadable, 'ledger entry', 'ledger entries')} erased or encrypted`];

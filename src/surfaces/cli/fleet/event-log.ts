@@ -1,4 +1,5 @@
 /** The output of `skein up`: one line per event, for a person or as JSON. */
+import { recordText } from '../../../core/structures/plain-names.ts';
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { TicketStatus } from '../../../operations/index.ts';
 import type { Problem } from '../../../platform/index.ts';
@@ -43,7 +44,7 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
     const { level, message, fields } = line;
     const time = new Date(surface.now());
     if (json) return surface.stdout.write(`${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`);
-    const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(message));
+    const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(recordText(message)));
     // Show the stack only for the first attempt and the dead letter. The attempts between would repeat it.
     const error = event.kind === 'dead-letter' || (event.kind === 'failed' && event.attempt === 1) ? event.error : undefined;
     const stack = error === undefined ? [] : errorLines(error).map((one) => style.paint('dim', `         ${clean(one)}`));

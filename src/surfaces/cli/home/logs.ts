@@ -1,4 +1,5 @@
 /** `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from their ledgers. */
+import { agentName, approvalReason } from '../../../core/structures/plain-names.ts';
 import type { FlowLedger, FlowLogs } from '../../../operations/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
@@ -140,12 +141,12 @@ function eventLine(
   const isFailure = event === 'failed' || event === 'dead-letter';
   return [
     style.paint('dim', iso(at)),
-    style.paint('strong', clean([...(withFleet ? [fleet] : []), agent ?? '-'].join('/'))),
+    style.paint('strong', clean([...(withFleet ? [fleet] : []), agentName(agent ?? '-')].join('/'))),
     style.paint(
       isFailure ? 'alarm' : 'plain',
       attempt !== null && (isFailure || attempt > 1) ? `${event} (attempt ${attempt})` : event,
     ),
     ...(message === null ? [] : [style.paint('dim', clean(`${type ?? ''} ${message}`.trim()))]),
-    ...(detail === '' ? [] : [clean(detail)]),
+    ...(detail === '' ? [] : [clean(event === 'approval' ? approvalReason(detail) : detail)]),
   ].join('  ');
 }

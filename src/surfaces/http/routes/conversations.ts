@@ -47,6 +47,7 @@ const Turn = Type.Object(
         status: Text,
         detail: Text,
         cost: Type.Optional(Cost),
+        hasPrompt: Type.Optional(Type.Boolean({ description: 'Whether the prompt of a model call was recorded' })),
       }),
     ),
   },

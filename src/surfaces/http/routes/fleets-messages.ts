@@ -38,7 +38,9 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
       // which the conversation route serves.
       const toResponseEvent = ({ value, input, model, ...event }: (typeof events)[number]) => ({
         ...event,
-        ...(model === undefined ? input && { input: previewValue(input, encrypted) } : { model: model.name }),
+        ...(model === undefined
+          ? input && { input: previewValue(input, encrypted) }
+          : { model: model.name, hasPrompt: input !== undefined }),
         value: value && previewValue(value, encrypted),
       });
       const deadLetters = history.deadLetters.map((letter) => {

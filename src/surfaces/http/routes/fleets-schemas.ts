@@ -191,6 +191,7 @@ const Event = Type.Object(
     position: Type.Optional(Type.Number({ description: "Of an operation: its `part` of the message's stream" })),
     input: Type.Optional(Value),
     model: Type.Optional(Type.String({ description: 'The model that this step called. The step has a conversation' })),
+    hasPrompt: Type.Optional(Type.Boolean({ description: 'Whether the prompt of that call was recorded' })),
   },
   { title: 'TimelineEvent' },
 );

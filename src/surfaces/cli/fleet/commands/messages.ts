@@ -1,4 +1,5 @@
 /** `skein messages`: searches the messages of running and stopped fleets. */
+import { agentName } from '../../../../core/structures/plain-names.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { MessageFilter } from '../../../../features/fleet/index.ts';
 import { Deployments } from '../../../../operations/deployments.ts';
@@ -52,7 +53,7 @@ function messageLines(message: FleetMessage, style: Style): string[] {
   ];
   const time = style.paint('dim', iso(at).slice(0, 19).replace('T', ' '));
   return [
-    `${id}  ${style.paint(state === 'failed' ? 'alarm' : 'strong', state.padEnd(9))}  ${time}  ${clean(`${fleet}/${agent}`)}`,
+    `${id}  ${style.paint(state === 'failed' ? 'alarm' : 'strong', state.padEnd(9))}  ${time}  ${clean(`${fleet}/${agentName(agent)}`)}`,
     ...(labels.length === 0 ? [] : [`  ${clean(labels.join(', '))}`]),
     ...(error === null ? [] : [`  ${style.paint('dim', clean(error))}`]),
   ];

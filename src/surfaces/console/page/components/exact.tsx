@@ -1,6 +1,7 @@
 /**
  * Shows text or JSON that a person is asked to approve. Nothing is folded or clipped, and every invisible character is marked.
  */
+import type { ExactField } from '../../../../core/structures/data-summary.ts';
 import { INVISIBLE } from '../../../../core/structures/invisible-text.ts';
 import { type Content, plural, type View } from '../format.ts';
 import { Notice } from './layout.tsx';
@@ -27,12 +28,33 @@ export function markInvisible(text: string): Content {
     : parts.map((part, i) => (i % 2 === 0 ? part : <mark class="invisible">{nameCharacters(part)}</mark>));
 }
 
-export function ExactJson({ value, label }: { readonly value: unknown; readonly label: string }): View {
-  const text = JSON.stringify(value, null, 2);
-  const count = text.match(INVISIBLE)?.length ?? 0;
+export function ExactArguments({ fields }: { readonly fields: readonly ExactField[] }): View {
+  if (fields.length === 0) return <p class="dim">No arguments</p>;
   return (
     <>
-      {count > 0 && <Notice tone="busy">This contains {plural(count, 'invisible character')}, marked below.</Notice>}
+      {invisibleNotice(fields.join())}
+      <dl class="facts arguments">
+        {fields.map(([name, text]) => (
+          <>
+            <dt>{markInvisible(name)}</dt>
+            <dd>{markInvisible(text)}</dd>
+          </>
+        ))}
+      </dl>
+    </>
+  );
+}
+
+function invisibleNotice(text: string): Content {
+  const count = text.match(INVISIBLE)?.length ?? 0;
+  return count > 0 && <Notice tone="busy">This contains {plural(count, 'invisible character')}, marked below.</Notice>;
+}
+
+export function ExactJson({ value, label }: { readonly value: unknown; readonly label: string }): View {
+  const text = JSON.stringify(value, null, 2);
+  return (
+    <>
+      {invisibleNotice(text)}
       <div class="code exact" role="group" aria-label={label}>
         <Exact text={text} />
       </div>

@@ -1,4 +1,5 @@
 /** The loading, empty, error and disconnected states of a resource. */
+import { withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import type { Problem } from '../api.ts';
 import type { Content, View } from '../format.ts';
 import type { Resource } from '../resources.ts';
@@ -51,12 +52,13 @@ export function Empty(props: { readonly title: string; readonly command?: string
 }
 
 export function Failure({ problem, children }: { readonly problem: Problem; readonly children?: Content }): View {
-  const { detail, details = [], next = '' } = problem;
+  const { detail, details = [] } = problem;
+  const next = withDisplayNames(problem.next ?? '');
   return (
     <div class="notice failure tone-bad" role="alert">
-      <b>{detail}</b>
+      <b>{withDisplayNames(detail)}</b>
       {details.map((line) => (
-        <span>{line}</span>
+        <span>{withDisplayNames(line)}</span>
       ))}
       {next !== '' && (
         <span>

@@ -5,6 +5,7 @@
  * dialog then calls the plan's `run` for each batch of targets. `run` returns `Tally`s, each a count with the text that follows
  * it.
  */
+import { agentName, displayName } from '../../../../core/structures/plain-names.ts';
 import { Badge, endpoint, get, post, type Schema, type View, escapeInvisible, formatInteger } from '../ui.ts';
 import { BulkAction, type BulkPlan, type Tally } from './bulk-dialog.tsx';
 import { badge } from './fleets-parts.tsx';
@@ -44,7 +45,7 @@ export function DeadLetterActions({ action, filter, ...button }: RetryOrDropProp
             <li>
               <span class="row">
                 <b>
-                  {formatInteger(keys.length)} at {place} / {agent}
+                  {formatInteger(keys.length)} at {displayName(place)} / {agentName(agent)}
                 </b>
                 {isRetry && repeats && <Badge tone="bad">repeats finished steps</Badge>}
               </span>
@@ -96,7 +97,7 @@ export function CancelMessages({
           {groups.map(({ agent, state, count }) => (
             <li class="row">
               <b>
-                {formatInteger(count)} at {agent}
+                {formatInteger(count)} at {agentName(agent)}
               </b>
               {badge(state)}
             </li>

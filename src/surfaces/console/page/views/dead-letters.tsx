@@ -2,6 +2,7 @@
  * The console's view of dead letters (messages that failed permanently), grouped by cause, with bulk actions to retry or drop
  * them.
  */
+import { agentName, displayName, operationName } from '../../../../core/structures/plain-names.ts';
 import {
   Badge,
   type Content,
@@ -92,8 +93,8 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
           {escapeInvisible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
         </a>
         <span class="dim">
-          {place} / {agent}
-          {step !== null && ` · step “${escapeInvisible(step)}”`}
+          {displayName(place)} / {agentName(agent)}
+          {step !== null && ` · step “${escapeInvisible(operationName(step))}”`}
           {users > 0 && ` · ${plural(users, 'user')}`} · first <Time at={firstAt} /> · last <Time at={lastAt} />
         </span>
         {retryPending > 0 && <Badge tone="busy">{formatInteger(retryPending)} will be retried at the next start</Badge>}

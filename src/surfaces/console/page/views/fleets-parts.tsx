@@ -1,4 +1,5 @@
 /** The types, badges, links and formatters that the console's views of fleets share. */
+import { withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import { Badge, formatDuration, link, Notice, path, type Schema, type Tone, type View, formatInteger } from '../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
@@ -28,7 +29,7 @@ export function fleetBadge(state: string): View {
 }
 
 export function notices(notes: readonly string[] = []): View[] {
-  return notes.map((note) => <Notice tone="review">{note}</Notice>);
+  return notes.map((note) => <Notice tone="review">{withDisplayNames(note)}</Notice>);
 }
 
 /** The name within a contract type, such as `ticket` for `shop.event.ticket.v1`. */

@@ -2,6 +2,7 @@
  * The page of a message: what it waits for, and a waterfall chart of the input that it belongs to and of everything that this
  * input caused. `correlation` is the id of that input. The query parameter `event` selects the event that the side panel shows.
  */
+import { agentName, approvalReason } from '../../../../core/structures/plain-names.ts';
 import {
   Action,
   Badge,
@@ -52,11 +53,12 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
     // Leave out a dead letter whose caller is a dead letter too (`callee`), because retrying the caller continues both.
     const letters = all.deadLetters.filter(({ callee }) => !callee);
     const failures = letters.flatMap(({ event }) => event ?? []);
-    // The selected event: the one in the URL, else a failure, else the last model call, else this message, else the first event.
+    // The selected event: the one in the URL, else a failure, else the last model call (with a prompt), else this message, else the first event.
     const selected =
       [...events, ...failures].find((event) => event.id === query['event']) ??
       failures.find(({ message }) => message === id) ??
       failures[0] ??
+      events.findLast(({ hasPrompt }) => hasPrompt === true) ??
       events.findLast(({ model }) => model !== undefined) ??
       events.find((event) => event.id === id) ??
       events[0];
@@ -138,7 +140,8 @@ function renderSummary(
 function waitNotice(fleet: string, waits: History['waits']): View {
   const line = ({ kind, agent, reason, until, behind }: History['waits'][number]): View => (
     <p>
-      <Badge tone={NEEDS_PERSON.includes(kind) ? 'review' : 'idle'}>{agent}</Badge> <Clipped text={reason} chars={300} />
+      <Badge tone={NEEDS_PERSON.includes(kind) ? 'review' : 'idle'}>{agentName(agent)}</Badge>{' '}
+      <Clipped text={approvalReason(reason)} chars={300} />
       {until !== null && (
         <>
           , until {kind === 'rate-limit' && 'about '}
@@ -184,7 +187,7 @@ function failureNotice(letter: DeadLetter, isOpen: boolean): View {
       <div class="row">
         <span>
           <b>
-            {agent} failed on {shortType(type)}:
+            {agentName(agent)} failed on {shortType(type)}:
           </b>{' '}
           <Clipped text={detail} chars={300} />
         </span>

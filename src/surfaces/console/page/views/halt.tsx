@@ -2,6 +2,7 @@
  * The halt button, its dialog, and the banner of active halts. A halt is an operator's order that stops a scope, such as one
  * fleet or everything, until it is resumed.
  */
+import { displayName, withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import { Store, useStore } from '../store.ts';
 import {
   Action,
@@ -159,7 +160,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
           <label>
             <input type="radio" name="level" checked={level === value} onChange={() => setLevel(value)} />
             <span>
-              <b>{name}</b>
+              <b>{displayName(name)}</b>
               {` ${effect}`}
             </span>
           </label>
@@ -211,7 +212,9 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
       ? 'An approver can resume it here.'
       : `${keys}. This console counts as one.`;
   const reachText =
-    names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`;
+    names.length === 0
+      ? 'Nothing is running in this scope; the halt blocks the next start.'
+      : `${reach}: ${names.map(displayName).join(', ')}.`;
   return <p class="dim halt-plan">{`${reachText} ${resume}`}</p>;
 }
 
@@ -237,7 +240,7 @@ function reportText({ id, everybody, answers, warnings }: Report): Content {
     <>
       <Notice tone={everybody && warnings.length === 0 ? 'ok' : 'bad'}>{`${id} is in force. ${summary}`}</Notice>
       {warnings.map((warning) => (
-        <Notice tone="bad">{warning}</Notice>
+        <Notice tone="bad">{withDisplayNames(warning)}</Notice>
       ))}
       {answers.length > 0 && <ul class="halt-list">{answers.map(answer)}</ul>}
     </>

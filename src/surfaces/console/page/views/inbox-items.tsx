@@ -2,8 +2,14 @@
  * One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. An `Action` is a button
  * that needs a `role`, shows the dialog `confirm`, calls `run`, and then shows `done` in a toast.
  */
-import { describeApproval } from '../../../../core/structures/data-summary.ts';
-import { failureName } from '../../../../core/structures/plain-names.ts';
+import { describeApproval, describeToolCall } from '../../../../core/structures/data-summary.ts';
+import {
+  agentName,
+  approvalReason,
+  displayName,
+  failureName,
+  withDisplayNames,
+} from '../../../../core/structures/plain-names.ts';
 import {
   Action,
   Badge,
@@ -28,7 +34,7 @@ import {
   escapeInvisible,
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.tsx';
-import { Exact, ExactJson } from '../components/exact.tsx';
+import { Exact, ExactArguments, ExactJson } from '../components/exact.tsx';
 import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { ReplyForm, SentNotice } from './review-reply.tsx';
@@ -124,14 +130,20 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const [isDataRequested, setDataRequested] = useState(false);
   const details = useData(isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null);
   const { data } = details.data ?? item;
-  const message = data !== undefined && <ExactJson value={data} label="Message" />;
-  const summary = escapeInvisible(describeApproval({ ...item, data }));
+  const call = describeToolCall({ ...item, data });
+  const message = call ? (
+    <ExactArguments fields={call.fields} />
+  ) : (
+    data !== undefined && <ExactJson value={data} label="Message" />
+  );
+  const summary = escapeInvisible(call?.title ?? describeApproval({ ...item, data }));
+  const noun = call === null ? 'message' : 'tool call';
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/approvals/{approval}/${decision}`, { approval: id }, { hash, comment });
   const done = (command: string) => (decided: Schema<'ApprovalDecision'>) =>
     decided.applied === 'now' ? command : `${command}. It takes effect when ${fleet} next starts.`;
   const approval = {
-    title: 'Approve this message?',
+    title: `Approve this ${noun}?`,
     body: (
       <>
         <p>{summary}</p>
@@ -141,7 +153,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     comment: 'optional',
   } as const;
   const rejection = {
-    title: 'Reject this message?',
+    title: `Reject this ${noun}?`,
     body: (
       <>
         <p>{summary}</p>
@@ -171,7 +183,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   ];
   const about = (
     <>
-      <span>{escapeInvisible(reason)}</span>
+      <span>{escapeInvisible(approvalReason(reason))}</span>
       {user !== undefined && <a href={userLink(fleet, user)}>User’s page</a>}
       {timelineLink(fleet, item.correlation)}
     </>
@@ -278,7 +290,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   type FullLetter = NonNullable<typeof fullLetter.data>;
   const retried = ({ done }: { readonly done: string }): string =>
     done === 'noted'
-      ? `It will be retried when ${fleet ?? host} next starts.`
+      ? `It will be retried when ${fleet ?? displayName(host)} next starts.`
       : 'Resubmitted. If it fails again, it returns to the inbox.';
   const drop = {
     title: 'Drop this dead letter?',
@@ -301,7 +313,9 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
     withShortcut('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
   ];
   const title =
-    type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
+    type === ''
+      ? `A timer of ${displayName(host)}`
+      : `${type} for ${fleet === null ? audience : `${fleet}/${agentName(audience.split('/').at(-1)!)}`}`;
   const about = (
     <>
       <span>
@@ -501,10 +515,10 @@ function AlertCard({ item: { subject, severity, detail, advice, runbook } }: Pro
     <Card
       label="Alert"
       tone={severity === 'page' ? 'bad' : 'busy'}
-      title={escapeInvisible(`${nameHost(subject)}: ${detail}`)}
+      title={escapeInvisible(`${nameHost(subject)}: ${withDisplayNames(detail)}`)}
       about={about}
     >
-      {advice !== '' && (runbook === null ? <p>Next: {advice}</p> : <Markdown text={advice} />)}
+      {advice !== '' && (runbook === null ? <p>Next: {withDisplayNames(advice)}</p> : <Markdown text={advice} />)}
     </Card>
   );
 }
@@ -513,7 +527,7 @@ function AlertCard({ item: { subject, severity, detail, advice, runbook } }: Pro
 function UnreadableCard({ item }: Props<{ readonly detail: string }>): View {
   return (
     <Card label="Unreadable" tone="bad" title="The inbox may be incomplete">
-      <p>{escapeInvisible(item.detail)}</p>
+      <p>{escapeInvisible(withDisplayNames(item.detail))}</p>
     </Card>
   );
 }

@@ -2,6 +2,7 @@
  * The Ledger section of the console: the list of ledgers and their verification, the search within one ledger, and one entry with
  * its inclusion proof.
  */
+import { displayName, recordText, withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import {
   type Area,
   Badge,
@@ -57,7 +58,7 @@ function Ledgers(): View {
     if (unreadable !== null)
       return (
         <>
-          <Badge tone="bad">unreadable</Badge> {escapeInvisible(unreadable)}
+          <Badge tone="bad">unreadable</Badge> {escapeInvisible(withDisplayNames(unreadable))}
         </>
       );
     // A fleet that was migrated into PostgreSQL has two ledgers with one name. A ledger is `sound` if it passed verification.
@@ -71,7 +72,7 @@ function Ledgers(): View {
     );
   };
   const columns: readonly Column<Ledger>[] = [
-    { title: 'Ledger', cell: ({ name }: Ledger) => escapeInvisible(name) },
+    { title: 'Ledger', cell: ({ name }: Ledger) => escapeInvisible(displayName(name)) },
     { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
     { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : formatInteger(entries)) },
     { title: 'Verification', kind: 'wide', cell: verificationCell },
@@ -118,7 +119,7 @@ function renderVerification({ result: verdict, startedAt, ledgers, findings, unc
       <div>
         <b>{title}</b>
         {lines.map((line) => (
-          <div>{escapeInvisible(line)}</div>
+          <div>{escapeInvisible(withDisplayNames(line))}</div>
         ))}
         <div>
           Started <Time at={startedAt} />. Verification detects changes made after an entry was written; it does not prove that
@@ -134,12 +135,12 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
   const columns: readonly Column<Entry>[] = [
     { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
     { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
-    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => escapeInvisible(summary) },
+    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => escapeInvisible(recordText(summary)) },
     { title: 'When', kind: 'optional', cell: ({ at }: Entry) => <Time at={at} /> },
   ];
   return (
     <>
-      <PageHeader title={escapeInvisible(ledger)} trail={[LEDGER_BREADCRUMB]}>
+      <PageHeader title={escapeInvisible(displayName(ledger))} trail={[LEDGER_BREADCRUMB]}>
         <button type="button" class="button" onClick={paged.reload}>
           Refresh
         </button>
@@ -172,7 +173,9 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
     );
     return (
       <div class="stack">
-        <Facts of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: escapeInvisible(summary) }} />
+        <Facts
+          of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: escapeInvisible(recordText(summary)) }}
+        />
         {body !== null && (
           <Panel title="Body">
             <Json value={body} label="Body" />
@@ -196,7 +199,7 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
   };
   return (
     <>
-      <PageHeader title={`Entry ${index}`} trail={[LEDGER_BREADCRUMB, [escapeInvisible(ledger), link(list)]]} />
+      <PageHeader title={`Entry ${index}`} trail={[LEDGER_BREADCRUMB, [escapeInvisible(displayName(ledger)), link(list)]]} />
       <Load of={entry}>{show}</Load>
     </>
   );

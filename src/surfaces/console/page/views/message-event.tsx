@@ -2,6 +2,9 @@
  * The side panel for one event of a message's timeline: its times, cost, error, input and output. A timeline lists everything
  * that happened to a message of a fleet, such as attempts, steps, sleeps and calls of other agents. A `Span` is one such event.
  */
+import { toolArguments } from '../../../../core/structures/data-summary.ts';
+import { ExactArguments } from '../components/exact.tsx';
+import { agentName, recordText } from '../../../../core/structures/plain-names.ts';
 import {
   Code,
   type Content,
@@ -20,6 +23,7 @@ import {
   useRef,
   useState,
   type View,
+  escapeInvisible,
   formatInteger,
 } from '../ui.ts';
 import { badge, duration } from './fleets-parts.tsx';
@@ -70,9 +74,9 @@ export function EventDetails({
     (kind === 'call' || kind === 'attempt' || status === 'failed');
   const names = spanLabels(event);
   const facts = {
-    [kind === 'message' ? 'From' : 'Agent']: agent,
+    [kind === 'message' ? 'From' : 'Agent']: agent && agentName(agent),
     Type: kind === 'message' && event.name,
-    Sent: kind === 'message' && detail,
+    Sent: kind === 'message' && recordText(detail),
     Id: kind === 'message' && <span class="mono">{event.message}</span>,
     Started: <Time at={at} />,
     Queued: queuedMs !== undefined && duration(queuedMs),
@@ -93,7 +97,9 @@ export function EventDetails({
         <div class="row">{children}</div>
       </div>
       <Facts of={facts} />
-      {detail !== '' && kind !== 'message' && detail !== error?.message && <Code label="Detail" text={detail} />}
+      {detail !== '' && kind !== 'message' && detail !== error?.message && (
+        <Code label="Detail" text={kind === 'approval' || kind === 'call' ? recordText(detail) : detail} />
+      )}
       {error && (
         <div class="message-value">
           <h3>Error</h3>
@@ -138,9 +144,17 @@ function Value({
           Load {formatInteger(one.bytes)} bytes
         </button>
       );
+    const fields = event.kind === 'message' ? toolArguments(event.name, one.json) : null;
     return (
       <>
-        <Json label={label} value={one.json} />
+        {fields === null ? (
+          <Json label={label} value={one.json} />
+        ) : (
+          <>
+            <code>Calls {escapeInvisible((one.json as { readonly tool: string }).tool)}</code>
+            <ExactArguments fields={fields} />
+          </>
+        )}
         {one.hidden.length > 0 && <p class="dim">Encrypted fields are not shown: {one.hidden.join(', ')}.</p>}
       </>
     );

@@ -3,7 +3,7 @@
  * lane is one row of the chart, and a bar is a period within a lane. Here a *run* is one execution of a handler.
  */
 /// <reference lib="es2024.collection" />
-import { operationName } from '../../../../core/structures/plain-names.ts';
+import { agentName, operationName } from '../../../../core/structures/plain-names.ts';
 import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, escapeInvisible } from '../ui.ts';
 import { shortType, stateTone } from './fleets-parts.tsx';
 
@@ -70,7 +70,7 @@ export function buildLanes(
 export function spanLabels({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
   if (model !== undefined) return { kind: 'model', label: escapeInvisible(model) };
   if (kind === 'attempt')
-    return { kind: 'agent', label: name === 'attempt 1' ? agent! : `${agent}, ${name.replace('attempt 1, ', '')}` };
+    return { kind: 'agent', label: agentName(agent!) + (name === 'attempt 1' ? '' : `, ${name.replace('attempt 1, ', '')}`) };
   return {
     kind: kind.replace('-', ' '),
     label:

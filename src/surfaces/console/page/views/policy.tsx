@@ -1,6 +1,7 @@
 /**
  * The Policy section of the console: the policy decisions that a ledger records, and the rules and history of the active policy.
  */
+import { agentName, approvalReason, displayName, recordText } from '../../../../core/structures/plain-names.ts';
 import {
   type Area,
   Badge,
@@ -84,21 +85,21 @@ function Decisions({ names, query }: { readonly names: readonly string[]; readon
   const filter = { ledger: query['ledger'] ?? names[0], verdict: query['verdict'] };
   const paged = usePaged(endpoint('/policy/decisions', filter), { pace: 10_000 });
   const columns: readonly Column<Decision>[] = [
-    { title: 'Action', cell: ({ action }: Decision) => escapeInvisible(action) },
+    { title: 'Action', cell: ({ action }: Decision) => escapeInvisible(recordText(action)) },
     { title: 'Verdict', cell: ({ verdict }: Decision) => <Badge tone={TONES[verdict]}>{verdict}</Badge> },
-    { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => escapeInvisible(agent ?? '–') },
+    { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => escapeInvisible(agentName(agent ?? '–')) },
     { title: 'Rule', cell: (one: Decision) => escapeInvisible(one.rules.join(', ') || '–') },
     {
       title: 'Reason',
       kind: 'wide',
-      cell: ({ reason }: Decision) => <Clipped text={REASONS.get(reason) ?? reason} chars={200} />,
+      cell: ({ reason }: Decision) => <Clipped text={REASONS.get(reason) ?? approvalReason(reason)} chars={200} />,
     },
     { title: 'When', kind: 'optional', cell: ({ at }: Decision) => <Time at={at} /> },
   ];
   return (
     <div class="stack">
       <div class="row">
-        <Select label="Ledger" param="ledger" options={names} />
+        <Select label="Ledger" param="ledger" options={names.map((name) => [name, displayName(name)] as const)} />
         <Select label="Verdict" param="verdict" options={[['', 'All'], ...Object.keys(TONES)]} />
       </div>
       <Table

@@ -2,6 +2,8 @@
  * A table of messages with their data, state, user, keys, attributes and last error. A key or an attribute is a link that filters by
  * it.
  */
+import { TOOL_TYPE } from '../../../../core/structures/data-summary.ts';
+import { agentName, approvalReason } from '../../../../core/structures/plain-names.ts';
 import {
   Clipped,
   type Column,
@@ -40,7 +42,7 @@ export function MessageTable({ paged, empty, showsFleet = false, label = 'Messag
     { title: 'Message', cell: messageCell },
     ...unlessEmpty({ title: 'Data', kind: 'wide', cell: dataCell }),
     { title: 'State', cell: ({ state }) => badge(state) },
-    { title: 'Agent', cell: ({ fleet, agent }) => (showsFleet && fleet !== null ? `${fleet} / ${agent}` : agent) },
+    { title: 'Agent', cell: ({ fleet, agent }) => `${showsFleet && fleet !== null ? `${fleet} / ` : ''}${agentName(agent)}` },
     ...unlessEmpty({ title: 'User', cell: userCell }),
     ...unlessEmpty({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && !hasData && { kind: 'wide' }) }),
     ...unlessEmpty({ title: 'Last error', kind: 'wide', cell: errorCell }),
@@ -75,8 +77,9 @@ function messageCell({ id, name, type }: Row): View {
   );
 }
 
-function dataCell({ preview }: Row): View | null {
-  return preview == null || preview === '' ? null : <span class="search-preview">{escapeInvisible(preview)}</span>;
+function dataCell({ preview, type }: Row): View | null {
+  if (preview == null || preview === '') return null;
+  return <span class="search-preview">{escapeInvisible(type === TOOL_TYPE ? approvalReason(preview) : preview)}</span>;
 }
 
 function userCell({ fleet, user }: Row): View | null {

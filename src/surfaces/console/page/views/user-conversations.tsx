@@ -92,7 +92,7 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
         {label}
       </button>
     );
-  const drawStep = ({ id, kind, name, status, detail, cost }: Step): View => {
+  const drawStep = ({ id, kind, name, status, detail, cost, hasPrompt }: Step): View => {
     if (kind === 'approval')
       return (
         <span class="search-chip">
@@ -105,8 +105,9 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
         </span>
       );
     const label = `${escapeInvisible(name)}${cost ? ` · ${formatDollars(cost.usd)}` : ''}${status === 'completed' ? '' : ` · ${status}`}`;
-    return kind === 'step' ? (
-      <span class="dim">{label}</span>
+    // A model call without a recorded prompt, such as the one that extracts memories, has nothing to open.
+    return hasPrompt !== true ? (
+      <span class="dim">{kind === 'model' ? `model call ${label}` : label}</span>
     ) : (
       <a class="search-chip" href={linkHere({ with: agent, thread, call: id })} aria-current={id === call}>
         <span class="dim">Prompt</span> {label}
