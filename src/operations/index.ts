@@ -38,7 +38,7 @@ export { listConversations, readTurns } from './conversations.ts';
 export { addPreviews, DATA_SEARCH_MESSAGES, matchData } from './message-data.ts';
 export type { countMessages } from './message-counts.ts';
 export { parseFilter } from './message-filter.ts';
-export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
+export { type FleetMessage, listUsers, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
 export { FLOW_HOST, owningFleet } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
 export { type Learned, learnIn, learnRequest, type Statement } from './memory/learn.ts';

@@ -1,6 +1,7 @@
 /** Searches the messages of one fleet or of all: the unfinished ones, and then the finished ones, each newest first. */
 import { errorMessage } from '../core/kernel/index.ts';
 import type { FoundMessage, Hits, MessageFilter, MessagePosition, SearchOptions } from '../features/fleet/index.ts';
+import type { UserPage } from '../features/fleet/search/users.ts';
 import { listHosts } from '../platform/stored-hosts.ts';
 import type { Deployment } from './deployment.ts';
 import type { Deployments } from './deployments.ts';
@@ -62,6 +63,12 @@ export async function searchEverywhere(
   const found = await Promise.all(names.map((name) => search(name).catch((error: unknown) => reportUnreadable(name, error))));
   const page = firstPage(found.flat(), options.limit);
   return { ...page, notes: [...problems, ...page.notes], isComplete: page.isComplete && problems.length === 0 };
+}
+
+/** One page of a fleet's end users, in the order of their messages. */
+export async function listUsers(deployment: Deployment, fleet: string, options: SearchOptions): Promise<UserPage> {
+  const { findUsers } = await import('../features/fleet/search/users.ts');
+  return findUsers((await requireFleet(deployment, fleet)).source, options);
 }
 
 async function searchFleet(

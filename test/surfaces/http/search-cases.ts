@@ -14,6 +14,10 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
   };
   const find = async (filter) => (await read('/fleets/shop/messages', filter)).items;
   const carts = async (filter) => (await find(filter)).map(({ key }) => key).toSorted((a, b) => a.localeCompare(b));
+  const users = async (limit, cursor?) => {
+    const { items, next } = await read('/fleets/shop/users', { limit, ...(cursor && { cursor }) });
+    return [...items.map(({ user }) => user), ...(next === null ? [] : await users(limit, next))];
+  };
   const act = async (path, body) => (await setting().api.post(path, body, { as: 'operator' })).body;
   const many = (prefix, count, does, options = {}) =>
     Promise.all(Array.from({ length: count }, (_, i) => order(setting().app, `${prefix}${i}`, does, options)));
@@ -153,12 +157,21 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     expect((await api.get('/fleets/shop/cancel-plan?state=failed')).status).toBe(400);
   });
 
+  it('lists each user once, in the order of their messages, on pages of any size', async () => {
+    const messages = await find({ limit: 500 });
+    const expected = [...new Set(messages.flatMap(({ user }) => user ?? []))];
+    expect(expected).toContain('bob@example.com');
+    expect(expected.length).toBeLessThan(messages.length);
+    for (const limit of [500, 3]) expect(await users(limit)).toEqual(expected);
+  });
+
   it('forgets an erased user, whether their messages were indexed or not', async () => {
     const { app, storedIndex } = setting();
     const user = 'bob@example.com';
     const ids = [...(await find({ user })).map(({ id }) => id), await order(app, 'unseen', 'ship', { email: user })];
     expect(await act('/fleets/shop/users/forget', { user })).toMatchObject({ unreached: [] });
     const before = await storedIndex();
+    expect(await users(500)).not.toContain(user);
     expect([await find({ q: user }), await carts({ state: 'open' })]).toEqual([[], ['other']]);
     const stored = before + (await storedIndex());
     expect(ids.filter((id) => stored.includes(id))).toEqual([]);

@@ -1,9 +1,18 @@
-/** The routes that erase and export an end user's data, and create a token for them. The user's id is in the body, so that no access log keeps it. */
+/**
+ * The routes that list end users, erase and export a user's data, and create a token for them. The user's id is in the body, so
+ * that no access log keeps it.
+ */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
 import type { UserToken } from '../../../features/fleet/index.ts';
+import { listUsers } from '../../../operations/index.ts';
+import { hideLogins } from '../../shared/surface.ts';
 import { askFleet, ContractName, FleetParams } from '../fleet-requests.ts';
+import { encodeCursor, Page, PAGE } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
+import { MessageState } from './fleets-schemas.ts';
+import { searchOptions } from './message-search.ts';
+import { Notes } from './message-search-schemas.ts';
 
 const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
 const ForgetBody = Type.Object(
@@ -18,7 +27,30 @@ const ForgetBody = Type.Object(
 const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
 const List = Type.Array(Type.Unknown());
 
+const EndUser = Type.Object(
+  { user: Type.String(), agent: Type.String(), state: MessageState, at: Type.Number() },
+  { title: 'EndUser', description: 'With their newest unfinished message, or else their newest' },
+);
+
 export const USER_ROUTES: readonly Route[] = [
+  route({
+    id: 'listUsers',
+    method: 'GET',
+    path: '/fleets/:fleet/users',
+    summary: 'List the end users in the order of their messages. A page may be empty although `next` is set',
+    role: 'viewer',
+    params: FleetParams,
+    query: Type.Object(PAGE),
+    response: Type.Object({ ...Page(EndUser).properties, notes: Notes }),
+    async handle({ context, params: { fleet }, query: { cursor, limit } }) {
+      const { items, next, notes } = await listUsers(
+        await context.deployments.forFleet(fleet),
+        fleet,
+        searchOptions(cursor, limit),
+      );
+      return { items, next: next && encodeCursor(next), notes: notes.map(hideLogins) };
+    },
+  }),
   route({
     id: 'forgetUser',
     method: 'POST',

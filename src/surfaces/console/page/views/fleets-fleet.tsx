@@ -1,4 +1,4 @@
-/** The page of one fleet or flow: its key figures, and tabs for its agents, messages and cluster. */
+/** The page of one fleet or flow: its key figures, and tabs for its agents, messages, users and cluster. */
 import {
   type Column,
   formatDollars,
@@ -23,6 +23,7 @@ import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
 import { badge, type CountedState, type Counts, count, type Fleet, fleetBadge, messagesLink, notices } from './fleets-parts.tsx';
 import { useFleetSpending } from './spending-summary.tsx';
+import { UserList } from './user-list.tsx';
 
 const RATE_WINDOW_MS = 10_000;
 
@@ -35,6 +36,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
   const tabs = [
     { id: 'agents', label: 'Agents' },
     { id: 'messages', label: 'Messages' },
+    { id: 'users', label: 'Users' },
     ...(data?.kind === 'cluster' ? [{ id: 'cluster', label: 'Cluster' }] : []),
   ];
   const counter = (label: string, state: CountedState, tone?: Stat['tone']): Stat => ({
@@ -73,8 +75,10 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       {!isMissing && <Tabs tabs={tabs} />}
       {tab === 'messages'
         ? !isMissing && <Messages name={name} fleet={data} query={query} />
-        : data &&
-          (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
+        : tab === 'users'
+          ? !isMissing && <UserList fleet={name} />
+          : data &&
+            (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
     </>
   );
 }

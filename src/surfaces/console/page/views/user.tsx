@@ -28,6 +28,7 @@ import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
 import { SpendingSummary } from './spending-summary.tsx';
 import { Conversations, type UserProps } from './user-conversations.tsx';
+import { UserList } from './user-list.tsx';
 import { UserApprovals, UserMemories } from './user-records.tsx';
 
 const TABS = [
@@ -38,7 +39,7 @@ const TABS = [
   { id: 'spending', label: 'Spending', Body: ({ fleet, user }: UserProps): View => <SpendingSummary filter={{ fleet, user }} /> },
 ] as const;
 
-/** Shows the end user whom the URL names, or else a box for entering a user's id. */
+/** Shows the end user whom the URL names, or else all users and a box for entering an id. */
 export function UserView({ params: { fleet }, query: { user = '', tab } }: ViewProps<'fleet'>): View {
   if (user !== '') return <User key={user} fleet={fleet} user={user} tab={tab} />;
   return (
@@ -51,6 +52,7 @@ export function UserView({ params: { fleet }, query: { user = '', tab } }: ViewP
       <div class="row">
         <Search label="User id" param="user" />
       </div>
+      <UserList fleet={fleet} />
     </>
   );
 }
@@ -165,7 +167,7 @@ function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserRespon
 function trailTo(fleet: string): [label: string, href: string][] {
   return [
     ['Fleets', link('/fleets')],
-    [fleet, link(path`/fleets/${fleet}`, { tab: 'messages' })],
+    [fleet, link(path`/fleets/${fleet}`, { tab: 'users' })],
   ];
 }
 
