@@ -849,6 +849,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/users": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the end users in the order of their messages. A page may be empty although `next` is set */
+        readonly get: operations["listUsers"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/users/forget": {
         readonly parameters: {
             readonly query?: never;
@@ -2331,6 +2348,8 @@ export interface components {
                 readonly status: string;
                 readonly detail: string;
                 readonly cost?: components["schemas"]["TimelineCost"];
+                /** @description Whether the prompt of a model call was recorded */
+                readonly hasPrompt?: boolean;
             }[];
         };
         readonly CreateMemberTokenRequest: {
@@ -2531,6 +2550,17 @@ export interface components {
         readonly EditedTask: {
             readonly run: string;
             readonly task: components["schemas"]["TaskState"];
+        };
+        /**
+         * EndUser
+         * @description With their newest unfinished message, or else their newest
+         */
+        readonly EndUser: {
+            readonly user: string;
+            readonly agent: string;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            readonly at: number;
         };
         readonly EraseMemoryRequest: {
             /** @description Selects this fleet's memory, also in a cluster */
@@ -3360,6 +3390,12 @@ export interface components {
             /** @description What is missing from this answer, in sentences */
             readonly notes: readonly string[];
         };
+        readonly ListUsersResponse: {
+            readonly items: readonly components["schemas"]["EndUser"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
         /** LiveDiff */
         readonly LiveDiff: {
             readonly files: readonly {
@@ -3908,7 +3944,7 @@ export interface components {
             readonly task?: string;
             /** @description Instead of `task`: a task file, relative to the top of the repository */
             readonly file?: string;
-            /** @description Names from `skein.yaml` */
+            /** @description Names from `/run-options` */
             readonly agents: readonly string[];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
@@ -3928,6 +3964,11 @@ export interface components {
             readonly agents: readonly {
                 readonly name: string;
                 readonly description: string;
+                /**
+                 * @description Installed, but not in `skein.yaml`. Only for the local owner
+                 * @constant
+                 */
+                readonly isPreset?: true;
             }[];
             /** @description The first 200, the likeliest first */
             readonly files: readonly string[];
@@ -4180,7 +4221,7 @@ export interface components {
             readonly task?: string;
             /** @description Instead of `task`: a task file, relative to the top of the repository */
             readonly file?: string;
-            /** @description Names from `skein.yaml` */
+            /** @description Names from `/run-options` */
             readonly agents: readonly string[];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
@@ -4424,6 +4465,8 @@ export interface components {
             readonly input?: components["schemas"]["TimelineValue"];
             /** @description The model that this step called. The step has a conversation */
             readonly model?: string;
+            /** @description Whether the prompt of that call was recorded */
+            readonly hasPrompt?: boolean;
         };
         /** TimelineValue */
         readonly TimelineValue: {
@@ -5933,6 +5976,32 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly listUsers: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListUsersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly forgetUser: {
         readonly parameters: {
             readonly query?: never;
@@ -6517,6 +6586,7 @@ export interface operations {
                 readonly memory?: string;
                 readonly q?: string;
                 readonly scope?: string;
+                readonly exceptScope?: string;
                 readonly user?: string;
                 readonly limit?: number;
             };

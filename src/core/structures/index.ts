@@ -46,6 +46,12 @@ export {
   taskDetailText,
   violationText,
   exitText,
+  agentName,
+  approvalReason,
+  displayName,
+  recordText,
+  withDisplayNames,
 } from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
+export { TOOL_TYPE, describeToolCall, toolArguments, type ExactField } from './data-summary.ts';

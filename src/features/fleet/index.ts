@@ -114,3 +114,4 @@ export { type OpenQuestion, readQuestions } from './inspect/questions.ts';
 export { type AgentState, listStates, readInstances } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
+export { findUsers, type UserPage } from './search/users.ts';

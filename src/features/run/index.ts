@@ -163,3 +163,4 @@ export { dismissedTasks, newestTasks, originalId, progressMark } from './deliver
 export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/ready-tasks.ts';
 export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';
+export { agentsOnPath } from './agents/io/index.ts';

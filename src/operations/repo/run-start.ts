@@ -109,14 +109,18 @@ async function allocateAndOpen(
     listen,
     machines: remoteMachines.value,
   });
-  if (!live.ok) await dropRun(site, run, { force: false, isUnused: true }); // safe, because the run has no work yet
+  if (!live.ok) {
+    await dropRun(site, run, { force: false, isUnused: true }); // safe, because the run has no work yet
+    return live;
+  }
   // Adds the lessons of earlier runs to the repository's memory, in the background. If that fails, the next run or `skein memory`
-  // tries again.
-  else
-    void import('../../features/run/history/run-memory.ts')
-      .then(({ rememberRuns }) => rememberRuns(site.repository))
-      .catch(() => 0);
-  return live;
+  // tries again. A short run waits for it, so that its process does not exit with the memory open.
+  const learned = import('../../features/run/history/run-memory.ts')
+    .then(({ rememberRuns }) => rememberRuns(site.repository))
+    .catch(() => 0);
+  const ended = live.value.ended.finally(() => learned);
+  ended.catch(() => {}); // a caller need not wait for the end
+  return { ok: true, value: { ...live.value, ended } };
 }
 
 /**

@@ -71,8 +71,8 @@ export function runReportLines(
   const summary = withoutRepeatedNotes(whole, shownNotes);
   const { tasks } = summary;
   const lines = [headline(summary, style)];
-  if (tasks.length === 0) lines.push(...repositoryOverview(summary, style));
-  else {
+  if (tasks.length === 0 && summary.skipped === undefined) lines.push(...repositoryOverview(summary, style));
+  else if (tasks.length > 0) {
     const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
     if (nonSuggestions.length > 0) lines.push(...finishedParts(summary.run, nonSuggestions, delivered, style));
     lines.push(

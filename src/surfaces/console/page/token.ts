@@ -5,7 +5,8 @@
 import { link, navigate, readPlace } from './router.ts';
 import { Store } from './store.ts';
 
-const TOKEN = 'skein-token';
+/** Two consoles can share an origin under different path prefixes. */
+const TOKEN = `skein-token${location.pathname === '/' ? '' : location.pathname}`;
 /** The storage key of the view to return to. It is set only while a sign-in is in progress. */
 const RETURN_TO = 'skein-return-to';
 /**

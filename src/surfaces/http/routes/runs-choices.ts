@@ -7,7 +7,7 @@ import { lstat, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
-import { agentsOnPath } from '../../../features/run/agents/io/index.ts';
+import { agentsOnPath } from '../../../features/run/index.ts';
 import { isSwitchedOff } from '../../../features/run/config/evidence.ts';
 import { resolveSettings, type SkeinFile } from '../../../features/run/config/index.ts';
 import { listTaskFiles } from '../../../features/run/tasks/task-file-candidates.ts';
