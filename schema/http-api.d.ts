@@ -2768,11 +2768,11 @@ export interface components {
             readonly state: string;
             /** @description The question, why the task is not done, or the agent's last message */
             readonly message: string;
-            /** @description What shows that the landed work is complete */
+            /** @description What shows that the finished work is complete */
             readonly completion: string;
             /** @description The same as people read it, starting with the label */
             readonly standing: string;
-            /** @description What was measured about the held change, or else about the landed work */
+            /** @description What was measured about the held change, or else about the finished work */
             readonly evidence: readonly string[];
             readonly label: ("confirmed" | "verified" | "unverified") | null;
             /** @description The gaps in its evidence, such as code that no test checks */

@@ -60,7 +60,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the on-call example', { 
       /gather ops\.intent\.probe\.v1 returned .*"reached":true/,
       /act ops\.intent\.switch\.v1 returned .*"decision":"commit"/,
       /attempt 1 by scripted: interrupted|stopped before it finished/,
-      new RegExp(`landed as ${fix}; check test passed`),
+      new RegExp(`ready as ${fix}; check test passed`),
       /approved ops\.intent\.release\.v1.*Looks right/,
       /learn returned/,
     ])

@@ -10,7 +10,7 @@ it('verifies, explains, replays, proves and forks the run of the reference', asy
     expect(code, stdout + stderr).toBe(0);
     return stdout;
   };
-  expect(await succeeds('Auditing')).toContain('attempt 1 landed as');
+  expect(await succeeds('Auditing')).toContain('attempt 1 committed as');
   const against = await project.run('skein verify --all --checkpoint > ../saved.txt; skein verify --all --against ../saved.txt');
   expect(JSON.parse(against.stdout)).toMatchObject({ sound: true });
   expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({ sound: true, partial: true });

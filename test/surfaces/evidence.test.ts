@@ -11,11 +11,9 @@ import { frame, newsBetween } from '../../src/surfaces/cli/run/progress.ts';
 import { openTasks, runReportLines } from '../../src/surfaces/cli/run/report.ts';
 import { diffLines } from '../../src/surfaces/cli/run/review-diff.ts';
 import { diffPage } from '../../src/surfaces/shared/diff/diff-page.ts';
-import { reportPage } from '../../src/surfaces/report/page.ts';
 import { attemptMarks, diffMarks } from '../../src/surfaces/shared/diff-marks.ts';
 import { RunEvent, RunSummary } from '../../src/surfaces/shared/schema.ts';
 import { attempt, spec, T0, task, view } from './cli/fake.ts';
-import { dataOf } from './report/runs.ts';
 
 const style = { width: 120, unicode: false, paint: (_tone, text) => text };
 const trials = (caught, survivors = []) => ({
@@ -176,15 +174,6 @@ describe('a confirmed change, chosen from three candidates', () => {
 });
 
 describe('a change that fails its reproduction', () => {
-  it('is shown in the report beside the tests, their failure and the message of its agent', () => {
-    const patch = 'diff --git a/a.test.js b/a.test.js\n--- /dev/null\n+++ b/a.test.js\n@@ -0,0 +1 @@\n+expectThree();\n';
-    const data = dataOf(run([disputed]), new Map([['c'.repeat(40), DIFF]]), null);
-    const page = reportPage({ ...data, reproductions: new Map([['round', { patch }]]) });
-    for (const text of ['rare();', 'expectThree();', 'expected 3 but got &lt;i&gt;2', 'The test contradicts the task.'])
-      expect(page).toContain(text);
-    expect(page).not.toContain('<b>up');
-  });
-
   it("has the failure in the ticket's comment, and is not confirmed", () => {
     const verdict = buildVerdict(run([disputed]));
     expect(verdict).toMatchObject({ state: 'held', confirmed: false, completion: '' });
@@ -212,17 +201,9 @@ describe('the marks of a diff', () => {
     expect(`${diffLines(DIFF, style).join('\n')}\n`).toBe(DIFF);
   });
 
-  it("are on the rows of the console's diff and of the report's", () => {
+  it("are on the rows of the console's diff", () => {
     const { hunks } = diffPage(DIFF.slice(0, DIFF.lastIndexOf('diff --git')), undefined, diffMarks(WEAK));
     expect(hunks[0].rows.map(({ mark }) => mark?.symbol ?? ' ').join('')).toBe(' ~!? ? ');
-    const page = reportPage(dataOf(run([task('a', 'A', { evidence: WEAK })]), new Map([['f'.repeat(40), DIFF]]), null));
-    expect([...page.matchAll(/<(ins|del) data-n="(\d)"><mark[^>]*>(.)/g)].map((match) => match.slice(1).join(' '))).toEqual([
-      'ins 2 ~',
-      'ins 3 !',
-      'ins 4 ?',
-      'del 4 ?',
-    ]);
-    expect(page).toContain('<li><mark>!</mark>no test runs this line</li>');
   });
 
   it('cover a deleted file', () => {

@@ -89,6 +89,7 @@ export const LONG: readonly string[] = [
   'test/surfaces/http/records.test.ts',
   'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
+  'test/features/run/task-list.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
   'test/surfaces/http/user-{page,token*}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',

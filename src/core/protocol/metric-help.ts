@@ -105,7 +105,7 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   run_agents: 'Attempts in progress',
   run_agents_over_limit_total: 'Agents that were stopped for exceeding a limit',
   run_cost_usd_total: 'USD that the run has spent',
-  run_landed_total: 'Changes that landed',
+  run_landed_total: "Changes that were committed to a run's branch",
   run_tasks: 'Tasks by state',
   run_tokens_total: 'Tokens used, by agent',
   run_unknown_costs_total: 'Attempts whose cost is unknown',

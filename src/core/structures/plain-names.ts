@@ -128,6 +128,6 @@ export function failureName(failure: Failure): string {
 /** A summary's `exit.why` for people. The JSON keeps its released phrases, in which "landed" means the run's own branch. */
 export function exitText(why: string): string {
   return why
-    .replace(/^(all (?:remaining )?tasks) landed/, '$1 are done')
+    .replace(/^(all (?:remaining )?tasks) landed/, '$1 are finished')
     .replace(/^(\d+ tasks? \w+ found, \d+) landed/, '$1 done');
 }

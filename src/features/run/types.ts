@@ -81,7 +81,7 @@ export interface LiveRun {
   onChange(listener: (view: RunView) => void): () => void;
   /** Calls `listener` with baseline verdicts, findings and progress before they are committed. Returns a function that unsubscribes. */
   onNews(listener: (news: RunNews) => void): () => void;
-  /** Lets running tasks finish and land, and starts no new ones. */
+  /** Lets running tasks finish, and starts no new ones. */
   drain(): void;
   /** Cancels everything that is running. The run can be resumed. */
   kill(): void;
@@ -286,13 +286,13 @@ export interface RunRequest {
   readonly machines?: readonly string[];
   /** Names of additional environment variables that agents and checks receive. */
   readonly passEnv: readonly string[];
-  /** Kinds of change that land without review. */
+  /** Kinds of change that are accepted without review. */
   readonly allow?: readonly work.ReviewKind[];
   /** The screening flags that hold a change for review. Default: none, so these flags are only shown. */
   readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
-  /** Holds an agent's changes for review until this many of them have landed, in any run. Default: 0. */
+  /** Holds an agent's changes for review until this many of them were accepted, in any run. Default: 0. */
   readonly quarantine?: number;
-  /** A shell command that regenerates derived files in each landed commit, and the globs that it may write. Default time limit: 10 minutes. */
+  /** A shell command that regenerates derived files in each commit, and the globs that it may write. Default time limit: 10 minutes. */
   readonly regenerate?: { readonly command: string; readonly paths: readonly string[]; readonly timeoutMs?: number };
   /** An agent that compares each diff with its task, and can hold the change for review. */
   readonly reviewer?: AgentChoice;
@@ -308,10 +308,10 @@ export interface RunRequest {
    * the task. An agent that is not one of `agents` writes only reproductions. Default: false, unless `require` is `confirmed`.
    */
   readonly reproduce?: boolean | AgentChoice;
-  /** The number of attempts that each task is given to, from 1 to 8. The change with the best evidence lands. Default: 1. */
+  /** The number of attempts that each task is given to, from 1 to 8. The change with the best evidence wins. Default: 1. */
   readonly candidates?: number;
   /**
-   * The label that a change needs to land. A weaker change is sent back once, and then held for review. `confirmed` needs a
+   * The label that a change needs. A weaker change is sent back once, and then held for review. `confirmed` needs a
    * reproduction. Default: `none`.
    */
   readonly require?: 'verified' | 'confirmed' | 'none';
@@ -321,7 +321,7 @@ export interface RunRequest {
   readonly evidence?: 'off' | 'quick' | 'full';
   /** What the sandbox grants beyond its defaults: hidden paths, git-ignored files and local services. */
   readonly access?: work.Access;
-  /** Template for the messages of landed commits. */
+  /** Template for the messages of the run's commits. */
   readonly commitMessage?: string;
   /**
    * If git's configuration has `commit.gpgSign`, `author.email` or `committer.email`, the run's commits get the author, committer
@@ -436,7 +436,7 @@ export interface TaskAttributes {
   readonly claims?: readonly string[];
   /** Shell commands that only this task must pass. */
   readonly checks?: readonly string[];
-  /** Kinds of change that land without review. */
+  /** Kinds of change that are accepted without review. */
   readonly allow?: readonly string[];
   /** What its agent must be able to do. */
   readonly capabilities?: readonly string[];
@@ -454,7 +454,7 @@ export interface NewTask {
   readonly title: string;
   /** Further instructions. */
   readonly text?: string;
-  /** Ids of the run's tasks that must land first. */
+  /** Ids of the run's tasks that must be ready first. */
   readonly needs?: readonly string[];
   /**
    * Globs of the paths that the task may change. Default: any. In a task list, claiming a file by its exact name exempts the file
@@ -485,7 +485,7 @@ export interface ReplyOptions extends TaskEditOptions {
 
 /** The result of `Runs.reply`. */
 export interface Replied {
-  /** The task that received the reply. If the addressed task had already landed, this is a new follow-up task. */
+  /** The task that received the reply. If the addressed task was already finished, this is a new follow-up task. */
   readonly task: work.TaskRecord;
   /** Whether edits were submitted with it. */
   readonly edited: boolean;

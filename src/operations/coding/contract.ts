@@ -29,7 +29,7 @@ export interface CodingRequest {
   /** Discards the work that was not pushed to `branch`: a held change, or an attempt that did not finish. */
   readonly discard?: { readonly by: string };
   /**
-   * Fetches the base branch and merges it into the task's landed work. Commits that people pushed are then checked against the
+   * Fetches the base branch and merges it into the task's finished work. Commits that people pushed are then checked against the
    * base too.
    */
   readonly update?: true;
@@ -40,7 +40,7 @@ export interface CodingRequest {
   /** Files for the agent to read during this call. A `source` is passed to the agent's `download`. */
   readonly attachments?: readonly Attachment[];
   /**
-   * A branch of the git remote to push the landed work to, never removing a commit. Commits that people pushed to that branch are
+   * A branch of the git remote to push the finished work to, never removing a commit. Commits that people pushed to that branch are
    * merged first. If they rewrite or delete it, the task continues from what they left.
    */
   readonly branch?: string;
@@ -80,7 +80,7 @@ export interface CodingVerdict {
   /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten or discarded. */
   readonly run: string;
   /**
-   * The newest commit that has landed, or null if there is none. It can be set in any `state`. It has been pushed if `branch` was
+   * The newest commit of finished work, or null if there is none. It can be set in any `state`. It has been pushed if `branch` was
    * given.
    */
   readonly commit: string | null;
@@ -109,17 +109,17 @@ export interface CodingVerdict {
    * Depending on `state`: the agent's question, the reasons for the hold, why the task is not done, or the agent's last message.
    */
   readonly message: string;
-  /** The evidence that the landed work is complete, such as `confirmed` or `verified by test`. Empty if nothing has landed. */
+  /** The evidence that the finished work is complete, such as `confirmed` or `verified by test`. Empty if nothing is finished. */
   readonly completion: string;
   /**
-   * True if the landed work is confirmed: an independent reproduction passes, and screening found no reason for a hold.
+   * True if the finished work is confirmed: an independent reproduction passes, and screening found no reason for a hold.
    * Absent in a verdict that an earlier release stored.
    */
   readonly confirmed?: boolean;
-  /** The measurements of the held change if `state` is `held`, and otherwise of the landed work. Absent if there are none. */
+  /** The measurements of the held change if `state` is `held`, and otherwise of the finished work. Absent if there are none. */
   readonly evidence?: work.Evidence;
   /**
-   * The decisions that the coding agent stated, as untrusted text. They are those of the landed work if `landed` is true, and
+   * The decisions that the coding agent stated, as untrusted text. They are those of the finished work if `landed` is true, and
    * otherwise those of the latest attempt. Absent if no agent has finished an attempt at that work.
    */
   readonly decisionRecord?: work.DecisionRecord & { readonly landed: boolean };

@@ -70,7 +70,7 @@ export interface TaskState {
   readonly seen?: { readonly branch: string; readonly commit: string | null; readonly pushing?: string };
   /** The same as `CodingVerdict.bases`. */
   readonly bases?: readonly Tip[];
-  /** The description of the landed work, which outlasts the run that did it. */
+  /** The description of the finished work, which outlasts the run that did it. */
   readonly summary?: Summary | undefined;
   /** What every later agent has to know, such as that a person has removed files. */
   readonly notes?: readonly string[];
@@ -85,7 +85,7 @@ export interface TaskState {
    * the commit of that work.
    */
   readonly mergesInto?: string | undefined;
-  /** The commit of the landed work while the current run only merges into it. If the run is lost, no agent has to start again. */
+  /** The commit of the finished work while the current run only merges into it. If the run is lost, no agent has to start again. */
   readonly merging?: string | undefined;
   /** The id of the fleet message during which the branch was last found rewritten. */
   readonly rewrittenIn?: string;
@@ -191,7 +191,7 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
   };
 }
 
-/** The newest decision records of the task's landed work. */
+/** The newest decision records of the task's finished work. */
 export function storedDecisions({ keptDecisions = [], earlierDecided, recentDecided }: TaskState): LandedDecisions[] {
   return [...keptDecisions, ...(earlierDecided?.landed ?? []), ...(recentDecided?.landed ?? [])].slice(-DECIDED_MAX);
 }

@@ -99,7 +99,7 @@ function formatOutcome(
 ): string {
   const isLanded = outcome === 'landed';
   return [
-    isLanded ? `landed as ${task.commit}` : [outcome, ...new Set(violations.map(({ rule }) => rule))].join(', '),
+    isLanded ? `ready as ${task.commit}` : [outcome, ...new Set(violations.map(({ rule }) => rule))].join(', '),
     ...(isLanded ? task.verdicts : verdicts).map(({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`),
     cost === null ? 'unknown cost' : formatDollars(cost),
     ...(reviewCost === undefined ? [] : [`review ${formatDollars(reviewCost)}`]),

@@ -58,7 +58,7 @@ function formatLetterEntry(kind: string, key: string, { type, reason, detail, do
  */
 export function formatAttempt(kind: string, body: Body): string | null {
   if (kind === 'cost') return formatCost(body);
-  if (kind === 'effect' && typeof body.landed === 'string') return `landed as ${body.landed}`;
+  if (kind === 'effect' && typeof body.landed === 'string') return `committed as ${body.landed}`;
   if (kind !== 'decision') return null;
   const { held, approved, refused, reviewer, hold, by, comment } = body;
   const person = typeof by === 'string' ? ` by ${by}` : '';

@@ -31,7 +31,7 @@ import { orderHalt } from './run-halts.ts';
  * @example
  * const opened = await openRuns(process.cwd());
  * if (!opened.ok) throw new Error(opened.problem.what);
- * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} landed`);
+ * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} done`);
  */
 export function openRuns(cwd: string, options: { readonly home?: string } = {}): Promise<Outcome<Runs>> {
   return open('openRuns', cwd, options);

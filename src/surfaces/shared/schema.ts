@@ -86,7 +86,7 @@ const Attempt = Type.Object(
       Type.Integer({ minimum: 1, maximum: 3 }),
     ),
     outcome: described(
-      'How the attempt ended. `refused` means that the change was rejected, `held` that it needs review, `asked` that the agent turned to a person, `continued` that a reply came before it landed, `reproduced` that it wrote the reproduction, `sent-back` that it passed the checks but lacked evidence, and `outscored` that a better candidate was chosen.',
+      'How the attempt ended. `refused` means that the change was rejected, `held` that it needs review, `asked` that the agent turned to a person, `continued` that a reply came before it was committed, `reproduced` that it wrote the reproduction, `sent-back` that it passed the checks but lacked evidence, and `outscored` that a better candidate was chosen.',
       Type.Enum([
         'running',
         'reproduced',
@@ -168,7 +168,7 @@ const Task = Type.Object(
     ),
     detail: Text,
     order: Count,
-    needs: described('Ids of the tasks that must land first.', Type.Array(Text)),
+    needs: described('Ids of the tasks that must be ready first.', Type.Array(Text)),
     claims: described('Paths that the task expects to change.', Type.Array(Text)),
     agent: orNull(Text),
     commit: orNull(Text),
@@ -176,7 +176,7 @@ const Task = Type.Object(
     attempts: described('Oldest first, except that a chosen attempt comes last.', Type.Array(Attempt)),
     verdicts: Type.Array(Verdict),
     content: described(
-      'For a landed or held task: its commit, with the reproduction and derived files. `files` has the first 50.',
+      'For a finished or held task: its commit, with the reproduction and derived files. `files` has the first 50.',
       Type.Optional(
         Type.Object(
           {
@@ -196,44 +196,44 @@ const Task = Type.Object(
       ),
     ),
     checkedAs: described(
-      'For a landed task: the commit that the verdicts refer to. It is a later commit if the task landed in a batch.',
+      'For a finished task: the commit that the verdicts refer to. It is a later commit if the task was checked in a batch.',
       Type.Optional(Text),
     ),
     verified: described(
-      'For a landed task: true only when a test or its own check ran and failed without the change, or with its new functions emptied, and passes with it.',
+      'For a finished task: true only when a test or its own check ran and failed without the change, or with its new functions emptied, and passes with it.',
       Type.Optional(Type.Boolean()),
     ),
     verifiedBy: Type.Optional(Type.Array(Text)),
     confirmed: described(
-      'For a landed task: true if an independent reproduction passes, and screening found no reason for a hold.',
+      'For a finished task: true if an independent reproduction passes, and screening found no reason for a hold.',
       Type.Optional(Type.Boolean()),
     ),
     evidence: described(
-      'For a landed or held task. Absent if nothing was measured, as for a merge or a change that was checked in a batch.',
+      'For a finished or held task. Absent if nothing was measured, as for a merge or a change that was checked in a batch.',
       Type.Optional(EvidenceJson),
     ),
     newTests: described(
-      'For a landed task that is not verified: its new tests, which pass but were not shown to fail without the change.',
+      'For a finished task that is not verified: its new tests, which pass but were not shown to fail without the change.',
       Type.Optional(Type.Array(Text)),
     ),
     lastMessage: described(
-      "The agent's last message: that of the attempt that landed, or else of the latest attempt.",
+      "The agent's last message: that of the accepted attempt, or else of the latest attempt.",
       Type.Optional(Text),
     ),
     completion: described(
-      'For a landed task: `confirmed`, `verified by ...`, `new tests pass; completion not verified` or `no regression; completion not verified`.',
+      'For a finished task: `confirmed`, `verified by ...`, `new tests pass; completion not verified` or `no regression; completion not verified`.',
       Type.Optional(Text),
     ),
     needsReview: described('For a held task: why its change needs review.', Type.Optional(Reasons)),
     accepted: described(
-      'For a landed task: the reasons for review that `allow:` or an approval covered.',
+      'For a finished task: the reasons for review that `allow:` or an approval covered.',
       Type.Optional(Reasons),
     ),
     approvedBy: Type.Optional(Text),
     capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
-    flagged: described('For a landed or held task: new dependencies and network calls in its change.', Type.Optional(Reasons)),
+    flagged: described('For a finished or held task: new dependencies and network calls in its change.', Type.Optional(Reasons)),
     regenerated: described(
-      'For a landed task: the derived files that were regenerated in its commit. `files` has the first 20.',
+      'For a finished task: the derived files that were regenerated in its commit. `files` has the first 20.',
       Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count }, closed)),
     ),
     messages: described(
@@ -242,7 +242,7 @@ const Task = Type.Object(
     ),
     merge: described('The commit that this follow-up merges into the branch.', Type.Optional(Text)),
     follows: described(
-      'For a task that a reply to a landed task added: the first task of that conversation.',
+      'For a task that a reply to a finished task added: the first task of that conversation.',
       Type.Optional(Text),
     ),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
@@ -359,7 +359,7 @@ export const RunSummary = Type.Object(
     schema: Type.Literal('skein.run-summary.v1'),
     run: described('The run number.', Text),
     repository: Text,
-    branch: described('The branch that the changes land on.', Text),
+    branch: described('The branch that the changes are committed to.', Text),
     base: described('The commit that the run started from.', Type.Object({ commit: Text, tree: Text }, closed)),
     tip: described("The newest commit of the run's branch.", Type.Object({ commit: Text }, closed)),
     seed: described('Hash of the plan, which determines the order of the tasks.', Type.String({ pattern: '^[0-9a-f]{64}$' })),
@@ -430,7 +430,7 @@ export const RunSummary = Type.Object(
       'Active halts that cover the run, most severe first. `ends` is the command that ends one; it is empty for a permanent halt.',
       Type.Array(Type.Object({ id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text }, closed)),
     ),
-    landed: described('Number of tasks that landed.', Count),
+    landed: described("Number of finished tasks, whose changes are on the run's branch.", Count),
     tasks: Type.Array(Task),
     skipped: Skipped,
     swarm: described(
@@ -445,7 +445,7 @@ export const RunSummary = Type.Object(
     probes: described('The probes that looked for work, in order, with their findings.', Type.Array(Probe)),
     remembered: Type.Optional(
       described(
-        "What this session added to memory: proposals of landed changes, and reviewers' reasons. Only in the output of the command that ran it.",
+        "What this session added to memory: proposals of accepted changes, and reviewers' reasons. Only in the output of the command that ran it.",
         Type.Array(Type.Object({ id: Text, task: Text, author: Text, text: Text }, closed)),
       ),
     ),
@@ -597,7 +597,7 @@ export const PlanDocument = Type.Object(
           claims: Type.Array(Text),
           checks: Type.Array(Text),
           allow: described(
-            "Kinds of change that land without review for this task, in addition to the run's.",
+            "Kinds of change that are accepted without review for this task, in addition to the run's.",
             Type.Optional(Type.Array(Text)),
           ),
           startMs: Count,
@@ -633,7 +633,7 @@ export const PlanDocument = Type.Object(
         Type.Object({ depth: Text, reproduce: Type.Union([Type.Boolean(), Text]), candidates: Count, require: Text }, closed),
       ),
     ),
-    allow: described('Kinds of change that land without review.', Type.Optional(Type.Array(Text))),
+    allow: described('Kinds of change that are accepted without review.', Type.Optional(Type.Array(Text))),
     access: described(
       'Sandbox grants: hidden paths, git-ignored files and local services.',
       Type.Optional(Type.Object({ read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) }, closed)),
@@ -655,7 +655,7 @@ const Figures = Type.Object(
     attempts: described('Attempts to make a change. Those that wrote a reproduction count only towards time and cost.', Count),
     refused: Count,
     saidDone: described('Attempts whose agent finished normally and left a change.', Count),
-    verified: described('How many of the tasks that it landed are verified.', Count),
+    verified: described('How many of the tasks that it finished are verified.', Count),
     confirmed: described('How many of the verified tasks are confirmed.', Count),
     outscored: described('How many of `saidDone` were valid but lost to a better competing change.', Count),
     workMs: described('Total duration of all attempts.', Count),

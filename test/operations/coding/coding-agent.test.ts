@@ -43,7 +43,7 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
       .join('\n');
   const story = lines(await typedHere(top, ['explain', id, '--home', at('home')]));
   expect(story).toMatch(
-    new RegExp(`attempt 2 by script: landed as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`),
+    new RegExp(`attempt 2 by script: ready as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`),
   );
   const [, message] = /agent coder completed .*\(message (\w+)\)/.exec(story);
   expect(lines(await typedHere(top, ['explain', 't1']))).toContain(`called with message ${message}`);

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
-import { reportPage } from '../../../src/surfaces/report/page.ts';
-import { dataOf, rich } from '../report/runs.ts';
+import { summarise } from '../../../src/surfaces/shared/summary.ts';
 import { attempt, fleetOf, skein, T0, task, view } from './fake.ts';
 
 const QUESTION = 'I added a placeholder. ```\n@ada <b>Which rules should it follow?</b>';
@@ -24,10 +23,11 @@ test('the summary shows the label and the last message of every task', async () 
   expect(out).toMatch(/agent output +All tests pass\./);
 });
 
-test('the JSON, the report and the pull request show them too, with the message as plain text', () => {
-  const data = dataOf(run, new Map(), rich().evidence.ledger);
+test('the JSON and the pull request show them too, with the message as plain text', () => {
+  const versions = { skein: '0.1.0', node: '24.21.0', platform: 'linux-x64' };
+  const context = { versions, now: T0, failOnOpen: false, agentsFound: [], notes: [], interrupted: false };
   const completion = 'new tests pass; completion not verified';
-  expect(data.summary.tasks[0]).toMatchObject({
+  expect(summarise(run, context).tasks[0]).toMatchObject({
     verified: false,
     newTests: ['npm test: slugs'],
     completion,
@@ -36,9 +36,6 @@ test('the JSON, the report and the pull request show them too, with the message 
   const { body } = pullRequestText(run);
   expect(body).toContain('unproven: new tests pass');
   expect(body).toContain(`\n\`\`\`\`text\n${QUESTION}\n\`\`\`\`\n`);
-  const page = reportPage(data);
-  expect(page).toContain('unproven: new tests pass');
-  expect(page).toContain('&lt;b&gt;Which rules should it follow?');
 });
 
 test("a pull request for one task has its description, follow-ups and cost, and refers to nothing by a user's words", () => {

@@ -1,145 +1,68 @@
-/** The report in a real browser: accessible in both themes and at both widths, silent, alone, and usable by keyboard. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+/** The report of real runs, opened as a file in a browser. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { reportPage } from '../../../src/surfaces/report/page.ts';
-import { AXE, executable, openBrowser } from '../../fixtures/browser.ts';
-import { hostile } from './hostile.ts';
-import { nothing, rich } from './runs.ts';
+import { dailyProject } from '../../features/run/daily-project.ts';
+import { noChromium, openConsole } from '../console/harness.ts';
 
-const PAGES = { rich: rich(), nothing: nothing(), hostile: hostile(rich()) };
-type Name = keyof typeof PAGES;
+const MARKUP = `"></script><script>globalThis.owned=1</script><img src=x onerror="owned=1"></title></style><!--`;
 
-/** What of the browser the tests look at. */
-interface Window {
-  readonly axe: {
-    run(options: object): Promise<{ violations: { id: string; nodes: { html: string; any: { message: string }[] }[] }[] }>;
-  };
-  readonly owned?: unknown;
-  readonly document: {
-    readonly documentElement: { readonly scrollWidth: number; readonly dataset: Record<string, string | undefined> };
-    readonly activeElement: { readonly id: string; readonly dataset: Record<string, string | undefined> } | null;
-    readonly styleSheets: { readonly length: number };
-    querySelectorAll(selector: string): Iterable<{ open: boolean }>;
-  };
-}
+describe.skipIf(noChromium)('with Chromium, the report', { timeout: 240_000 }, () => {
+  let confirmed, mixed, ui;
+  const requests = [];
+  const open = (path) => ui.signIn(pathToFileURL(path).href);
 
-describe.skipIf(executable === undefined)('the report in a browser (chromium)', () => {
-  let browser: Browser | undefined;
-  let home: string;
   beforeAll(async () => {
-    home = mkdtempSync(join(tmpdir(), 'skein-report-'));
-    for (const [name, data] of Object.entries(PAGES)) writeFileSync(join(home, `${name}.html`), reportPage(data));
-    browser = await openBrowser();
-  }, 120_000); // the first start of a browser on a busy machine reads hundreds of megabytes
-  afterAll(async () => {
-    await browser?.close();
-    rmSync(home, { recursive: true, force: true });
+    const { give, run } = dailyProject();
+    ({ report: confirmed } = await run('-m', 'A blank field must be 0 (id: blank)', '--reproduce', '--evidence=full'));
+    ({ report: mixed } = await give('Run the tests in CI (id: ci)', 'Break the parser (id: break)', `${MARKUP} (id: markup)`));
+    ui = await openConsole(pathToFileURL(confirmed).href);
+    ui.page.on('request', (request) => requests.push(request.url()));
+  }, 240_000);
+  afterAll(() => ui?.close(), 120_000);
+
+  it('shows the evidence and every file of the commit, and offers no action', async () => {
+    await ui.see(/The ledger of \d+ entries was verified/);
+    await ui.checkScreen('report-run');
+    await ui.page.getByRole('link', { name: 'A blank field must be 0' }).click();
+    await ui.see(/README\.md.*blank\.test\.js\s+reproduction.*parse\.js/s, '.diff-files');
+    await ui.page.locator('.runs-summary summary').click();
+    await ui.see(/An empty field is 0.*left to you\s+The README says so.*mutants? (?:was|were) caught/s, '.runs-summary');
+    await ui.checkScreen('report-task');
+    expect(await ui.page.getByRole('button', { name: /^(?:Land|Send|Dismiss|Comment)/ }).count()).toBe(0);
   });
 
-  /** A page, with everything it complained about or asked the network for. */
-  async function open(name: Name, options: { axe?: boolean; javaScript?: boolean } = {}) {
-    const { axe = false, javaScript = true } = options;
-    const context = await browser!.newContext({
-      viewport: { width: 1440, height: 900 },
-      colorScheme: 'dark',
-      javaScriptEnabled: javaScript,
-    });
-    const page = await context.newPage();
-    const said: string[] = [];
-    page.on('console', (message) => said.push(message.text()));
-    page.on('pageerror', (error) => said.push(error.message));
-    page.on('request', (request) => {
-      if (!request.url().startsWith('file:') && !request.url().startsWith('data:')) said.push(request.url());
-    });
-    if (axe) await page.addInitScript(AXE);
-    await page.goto(pathToFileURL(join(home, `${name}.html`)).href);
-    return { page, said, close: () => context.close() };
-  }
-
-  const unfold = (page: Page): Promise<void> =>
-    page.evaluate(() => {
-      for (const each of (globalThis as unknown as Window).document.querySelectorAll('details')) each.open = true;
-    });
-  const focused = (page: Page): Promise<string> =>
-    page.evaluate(() => {
-      const { activeElement } = (globalThis as unknown as Window).document;
-      return `${activeElement?.dataset.kind ?? ''} ${activeElement?.id ?? ''}`.trim();
-    });
-
-  for (const name of ['rich', 'nothing'] as const)
-    it(`accessibility of a ${name} run has no violation of accessibility at any width or theme, fits, and is silent`, async ({
-      annotate,
-    }) => {
-      await annotate('looks at every element four times');
-      const { page, said, close } = await open(name, { axe: true });
-      await unfold(page);
-      for (const width of [1440, 390])
-        for (const colorScheme of ['dark', 'light'] as const) {
-          await page.setViewportSize({ width, height: 900 });
-          await page.emulateMedia({ colorScheme });
-          // Another theme changes nothing but colours.
-          const rules = colorScheme === 'dark' ? {} : { runOnly: ['color-contrast'] };
-          const violations = await page.evaluate(async (options) => {
-            const { violations: found } = await (globalThis as unknown as Window).axe.run(options);
-            return found.map(({ id, nodes }) => `${id}: ${nodes[0]?.html.slice(0, 200)} ${nodes[0]?.any[0]?.message}`);
-          }, rules);
-          expect(violations, `${width} px, ${colorScheme}`).toEqual([]);
-          const wide = await page.evaluate(() => (globalThis as unknown as Window).document.documentElement.scrollWidth);
-          expect(wide).toBeLessThanOrEqual(width);
-        }
-      expect(said).toEqual([]);
-      await close();
-    });
-
-  it('hostile text runs nothing and loads nothing', async () => {
-    const { page, said, close } = await open('hostile');
-    await unfold(page);
-    expect(await page.evaluate(() => (globalThis as unknown as Window).owned)).toBeUndefined();
-    expect(said).toEqual([]);
-    await close();
+  it('says why a task is held or has failed, and shows markup as text', async () => {
+    await open(mixed);
+    await ui.checkScreen('report-mixed');
+    await ui.goto('/runs/2/tasks/ci');
+    await ui.see(/A person must review this change.*\.gitlab-ci\.yml/s);
+    await ui.goto('/runs/2/tasks/break');
+    await ui.see('very broken');
+    await ui.goto('/runs/2/tasks/markup');
+    await ui.see(MARKUP, 'h1');
+    await ui.see('onerror="owned=1"', '.diff-lines');
+    expect(await ui.page.evaluate(() => globalThis.owned)).toBeUndefined();
+    expect(requests.filter((url) => !/^(?:file|data|about):/.test(url))).toEqual([]);
   });
 
-  it('its policy lets nothing in that it was not made with', async () => {
-    const planted = reportPage(PAGES.nothing).replace(
-      '</main>',
-      '<script>globalThis.owned=1</script><img src="http://localhost:9/x"></main>',
-    );
-    writeFileSync(join(home, 'nothing.html'), planted);
-    const { page, said, close } = await open('nothing');
-    expect(await page.evaluate(() => (globalThis as unknown as Window).owned)).toBeUndefined();
-    expect(said.filter((line) => line.includes('Content Security Policy'))).toHaveLength(2);
-    await close();
+  it('works in a sandboxed frame, as in a viewer of CI artifacts', async () => {
+    const viewer = `${mixed}.viewer.html`;
+    const source = readFileSync(mixed, 'utf8').replaceAll('&', '&amp;').replaceAll('"', '&quot;');
+    writeFileSync(viewer, `<iframe sandbox="allow-scripts" width="1200" height="800" srcdoc="${source}"></iframe>`);
+    await ui.page.goto(pathToFileURL(viewer).href);
+    await ui.page.frameLocator('iframe').getByText('Run the tests in CI').waitFor();
+    expect(ui.errors).toEqual([]);
   });
 
-  it('keys go from change to change and from refusal to refusal, and turn the theme', async () => {
-    const { page, said, close } = await open('rich');
-    const seen: string[] = [];
-    for (const key of ['j', 'j', 'k', 'n', 'n', 'p']) {
-      await page.keyboard.press(key);
-      seen.push(await focused(page));
-    }
-    expect(seen).toEqual(['change c1', 'change c2', 'change c1', 'refusal', 'refusal', 'refusal']);
-    await page.keyboard.press('t');
-    const theme = await page.evaluate(() => (globalThis as unknown as Window).document.documentElement.dataset.theme);
-    expect(theme).toBe('light');
-    await page.keyboard.press('?');
-    expect(await page.isVisible('#keys')).toBe(true);
-    await page.keyboard.press('Escape');
-    expect(await page.isVisible('#keys')).toBe(false);
-    expect(said).toEqual([]);
-    await close();
-  });
-
-  it('without JavaScript everything is there, and no button that would do nothing', async () => {
-    const { page, close } = await open('rich', { javaScript: false });
-    expect(await page.isVisible('text=9 of 10 tasks landed')).toBe(true);
-    expect(await page.locator('button:visible').count()).toBe(0);
-    await page.locator('summary', { hasText: 'Diff' }).nth(5).click();
-    expect(await page.locator('details[open] .r').count()).toBeGreaterThan(20);
-    await close();
+  it('lists the tasks without JavaScript, and runs no script but its own', async () => {
+    const browser = ui.context.browser();
+    const plain = await browser.newPage({ javaScriptEnabled: false });
+    await plain.goto(pathToFileURL(mixed).href);
+    expect(await plain.locator('li').allInnerTexts()).toContain(`markup: ${MARKUP} (ready)`);
+    writeFileSync(mixed, readFileSync(mixed, 'utf8').replace('<div id="app">', '<script>globalThis.owned=1</script>$&'));
+    const planted = await browser.newPage();
+    await planted.goto(pathToFileURL(mixed).href);
+    expect(await planted.evaluate(() => globalThis.owned)).toBeUndefined();
   });
 });

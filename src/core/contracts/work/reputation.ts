@@ -35,9 +35,9 @@ export const AgentStanding = Type.Object(
     capabilities: Type.Array(Type.Object({ name: Capability, ...tally }, closed), { maxItems: CAPABILITIES_MAX }),
     /** The mean cost of an attempt in millionths of the currency unit, or null if no attempt has a known cost. */
     meanCost: Type.Union([Count, Type.Null()]),
-    /** Changes that landed and were not reverted. Not decayed. */
+    /** Changes that were accepted and were not reverted. Not decayed. */
     landed: Count,
-    /** Changes that landed and were reverted. Not decayed. */
+    /** Changes that were accepted and were reverted. Not decayed. */
     reverted: Count,
     /** The agent's EigenTrust score, which is computed from how other agents rate it. 500 is neutral. */
     trust: Thousandths,

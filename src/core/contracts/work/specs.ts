@@ -53,7 +53,7 @@ export const TaskSpec = Type.Object(
     mends: Type.Union([Name, Type.Null()]),
     /** Data that the goal passes to the task's agents and judge, as JSON text, or '' for none. */
     input: Type.String({ maxLength: 16_384 }),
-    /** Kinds of change that land without review for this task, in addition to those of the run. */
+    /** Kinds of change that are accepted without review for this task, in addition to those of the run. */
     allow: Type.Optional(Allow),
     /** The capabilities that the task requires. Only an agent that declares all of them (`AgentSpec.card`) works on the task. */
     capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
@@ -405,7 +405,7 @@ export const RunSpec = Type.Object(
     planHash: Type.String({ pattern: '^[0-9a-f]{64}$' }),
     /** Halt scopes that stop the whole run, in addition to `run/<run>`. */
     scopes: Type.Optional(Scopes),
-    /** Kinds of change that land without review, for every task. */
+    /** Kinds of change that are accepted without review, for every task. */
     allow: Type.Optional(Allow),
     /** Kinds of flag that hold a change for review. */
     hold: Type.Optional(Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 })),

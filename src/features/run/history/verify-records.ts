@@ -73,7 +73,7 @@ export interface Inherited {
 }
 
 const FIELD_LABELS: Readonly<Record<keyof RunTotals | keyof Attempt | 'limits', string>> = {
-  landed: 'tasks landed',
+  landed: 'finished tasks',
   spent: 'micro-units spent',
   unknownCosts: 'attempts of unknown cost',
   used: 'usage by agent',
@@ -213,7 +213,7 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
   for (const name of ledger.attempts.keys()) discrepancies.push(`${name} is in the ledger but has no record`);
   for (const { spec, state, attempts } of tasks)
     if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed'))
-      discrepancies.push(`task ${spec.id} is recorded as landed, but none of its attempts landed`);
+      discrepancies.push(`task ${spec.id} is recorded as finished, but none of its attempts was accepted`);
   if (ledger.records !== null && ledger.records !== hashOfRecords([run, ...tasks, ...probes]))
     discrepancies.push('the records do not match their hash in the ledger');
   return discrepancies;

@@ -22,9 +22,11 @@ export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = f
   const others = hosts.filter(({ name }) => !shown.has(name) && isStandalone({ ledger: name }));
   const section = (title: string, rows: readonly Cell[][]): string[] =>
     rows.length === 0 ? [] : [style.paint('strong', title), ...table(style, rows, [0])];
+  // "Nothing needs attention" is about agents that keep running, and would contradict a list of waiting tasks.
+  const isQuiet = hasWaitingTasks || flows.length + shards.length + others.length === 0;
   const findHost = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
   return [
-    hasWaitingTasks && attention.length === 0 ? [] : attentionLines(attention, fleets, style),
+    isQuiet && attention.length === 0 ? [] : attentionLines(attention, fleets, style),
     flows.length === 0 ? [] : flowTable(flows, style, fleets),
     flows.length === 1 ? agentTable(flows[0]!, style) : [],
     connectorLines(status.vitals, style),

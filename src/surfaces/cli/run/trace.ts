@@ -56,7 +56,7 @@ function traceTask(root: Span, { spec, state }: work.TaskRecord, attempts: reado
   const task = startSpan(`task ${spec.id}`, 'internal', root.context, Math.min(...attempts.map(({ startedAt }) => startedAt)));
   if (task === null) return;
   task.set({ 'skein.task.id': spec.id, 'skein.task.state': state });
-  if (state === 'open' || state === 'failed') task.fail(state, 'the task did not land');
+  if (state === 'open' || state === 'failed') task.fail(state, 'the task is not done');
   for (const { agent, fence, outcome, cost, violations, startedAt, endedAt } of attempts) {
     const span = startSpan(`invoke_agent ${agent}`, 'internal', task.context, startedAt);
     span?.set({

@@ -4,6 +4,7 @@
  * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `places` says
  * where a run's changes went: into pull requests, or onto the user's checked-out branch.
  */
+import { runCredit } from '../../../features/run/history/reputation/credit.ts';
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../features/run/projection.ts';
@@ -340,7 +341,7 @@ function toRunResponse(
     pullRequests: [...places.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
     findings: summary.probes.flatMap(({ findings }) => findings.map(({ kind, title, show }) => ({ kind, title, show }))),
-    notes: runNotes(summary),
+    notes: [...runNotes(summary), ...creditNotes(view)],
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
@@ -350,6 +351,13 @@ function toRunResponse(
     startedBy: view.run.spec.startedBy ?? null,
     resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
   };
+}
+
+function creditNotes(view: RunView): string[] {
+  const { items, shares } = runCredit(view);
+  if (items === 0 || shares.length < 2) return [];
+  const list = shares.map(({ agent, share }) => `${agent} ${Number(share.toFixed(1))}`).join(', ');
+  return [`credit for ${items} fixed ${items === 1 ? 'item' : 'items'}: ${list}`];
 }
 
 function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {

@@ -43,7 +43,7 @@ it('gives a replacement agent the rejected decisions, and a dependent task only 
   expect([tax.lastMessage, total.attempts[0].decisionRecord]).toEqual(['Done.', { status: 'none', decisions: [], omitted: 0 }]);
   expect(git(top, 'log', '-p', 'skein/1')).not.toContain('Use cents');
   const explained = (await typedHere(top, ['explain', 'tax'])).stdout;
-  expect(explained).toMatch(/decided \\"Use floats[^]*rejected[^]*decided \\"Use cents[^]*landed as/);
+  expect(explained).toMatch(/decided \\"Use floats[^]*rejected[^]*decided \\"Use cents[^]*committed as/);
   expect(JSON.stringify([document, explained, dependent])).not.toContain(SECRET);
 
   expect([(await typedHere(top, ['verify', '1'])).code, (await typedHere(top, ['replay', '1'])).code]).toEqual([0, 0]);

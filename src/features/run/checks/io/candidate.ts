@@ -226,7 +226,7 @@ function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec:
 
 function taskCheckViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
   if (status === 'green') return [];
-  const undoWarning = landed === null ? '' : `; this change would undo task ${landed}, which has landed`;
+  const undoWarning = landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
 }
 

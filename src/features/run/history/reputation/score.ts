@@ -30,7 +30,7 @@ interface Tally {
 interface Sums extends Tally {
   readonly capabilities: Map<string, Tally>;
   tasks: number;
-  /** The sum of the agent's Shapley shares of landed tasks. `tasks` is the number of tasks that it attempted. */
+  /** The sum of the agent's Shapley shares of finished tasks. `tasks` is the number of tasks that it attempted. */
   shares: number;
   /** Totals over the attempts whose cost is known. `spent` also includes the attempts of which only the cost counts. */
   readonly priced: { spent: number; cost: number; attempts: number; landed: number };

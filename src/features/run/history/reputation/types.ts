@@ -11,7 +11,7 @@ export interface AgentReputation {
     readonly efficiency: number;
     readonly trust: number;
   };
-  /** First attempts that landed and were neither reverted nor repaired. Decayed. */
+  /** First attempts that were accepted and were neither reverted nor repaired. Decayed. */
   readonly successes: number;
   /** First attempts that failed, and reverted or repaired changes. Decayed. */
   readonly failures: number;
@@ -19,23 +19,23 @@ export interface AgentReputation {
   readonly capabilities: readonly { readonly name: string; readonly successes: number; readonly failures: number }[];
   /** Tasks that it attempted. Decayed. */
   readonly tasks: number;
-  /** The sum of its Shapley shares of landed tasks. Decayed. */
+  /** The sum of its Shapley shares of finished tasks. Decayed. */
   readonly shares: number;
   /** Mean cost of an attempt in millionths of a USD; null if no cost is known. */
   readonly meanCost: number | null;
-  /** Cost of all its attempts per landed change in millionths of a USD; null if it is not known. */
+  /** Cost of all its attempts per accepted change in millionths of a USD; null if it is not known. */
   readonly costPerLanded: number | null;
   /** Attempts that count, retries included. */
   readonly attempts: number;
-  /** Changes that landed and were not reverted. */
+  /** Changes that were accepted and were not reverted. */
   readonly landed: number;
-  /** Changes that landed and were reverted. */
+  /** Changes that were accepted and were reverted. */
   readonly reverted: number;
-  /** Landed changes that broke a later task, which had to repair them. */
+  /** Accepted changes that broke a later task, which had to repair them. */
   readonly repaired: number;
-  /** How often another agent landed a task that depends on one of its changes. */
+  /** How often another agent finished a task that depends on one of its changes. */
   readonly builtOn: number;
-  /** How often another agent landed a task that it had failed at. */
+  /** How often another agent finished a task that it had failed at. */
   readonly takenOver: number;
 }
 

@@ -1,4 +1,4 @@
-/** `skein freeze`: lets running work finish and land, and starts nothing new until `skein thaw`. */
+/** `skein freeze`: lets running work finish, and starts nothing new until `skein thaw`. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { issueHalt } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';

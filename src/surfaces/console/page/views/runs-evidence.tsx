@@ -66,8 +66,10 @@ export function EvidenceSummary(props: SummaryProps): View | null {
   const { label, standing, lines, unchecked, requirements = [] } = props;
   if (label === null) return null;
   const [word, , meaning] = LABELS[label];
-  const headline = [standing.replace(new RegExp(`^${word}[;:]? ?`), ''), ...unchecked].filter((part) => part !== '').join('; ');
   const isRequirement = (line: string): boolean => requirements.some(({ text }) => line.includes(`: ${text}`));
+  const headline = [standing.replace(new RegExp(`^${word}[;:]? ?`), ''), ...unchecked]
+    .filter((part) => part !== '' && !isRequirement(part))
+    .join('; ');
   return (
     <details class="runs-summary">
       <summary>

@@ -88,7 +88,11 @@ function RunList(): View {
       ),
     },
     { title: 'Tasks', kind: 'wide', cell: about },
-    { title: 'Done', kind: 'number', cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}` },
+    {
+      title: 'Finished',
+      kind: 'number',
+      cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}`,
+    },
     { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },
   ];

@@ -7,7 +7,7 @@
  * - 2 is a repair, which starts from the diff of the failed attempt in `again`;
  * - 3 is a fresh start after failures.
  *
- * An "escalation" hands a failed task to the agent most likely to land it. Separately, a task that has used up its attempts gets
+ * An "escalation" hands a failed task to the agent most likely to finish it. Separately, a task that has used up its attempts gets
  * a last one by the run's senior agent, if there is one. `task.escalated` marks that case.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
@@ -125,7 +125,7 @@ function chooseAgent(
     };
   };
   const escalation = (): Choice =>
-    choice(chooseEscalationAgent(task, all), 'escalation', `most likely to land the task after ${formatFailedAttempts(task)}`);
+    choice(chooseEscalationAgent(task, all), 'escalation', `most likely to finish the task after ${formatFailedAttempts(task)}`);
   if (author === undefined) {
     const { rule, detail } = explainFirstChoice(ranking, isCritical);
     return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
@@ -147,13 +147,13 @@ function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boo
       detail: `its score of ${(order[0]!.score! / 1000).toFixed(2)} is the best among agents of similar cost and success rate`,
     };
   if (isCritical)
-    return { rule: 'critical-path', detail: 'the task is on the critical path, and this agent is the most likely to land it' };
+    return { rule: 'critical-path', detail: 'the task is on the critical path, and this agent is the most likely to finish it' };
   const first = order[0]!;
   if (first.cost === null) return { rule: 'cost', detail: 'the other agents fail more often' };
   const isBetter = ({ cost, rate }: Estimate): boolean => cost !== null && cost / rate < first.cost! / first.rate;
   return order.some(isBetter)
-    ? { rule: 'exploration', detail: 'exploration: its cost per landed task may prove the lowest' }
-    : { rule: 'cost', detail: 'lowest expected cost per landed task among the agents that usually succeed' };
+    ? { rule: 'exploration', detail: 'exploration: its cost per finished task may prove the lowest' }
+    : { rule: 'cost', detail: 'lowest expected cost per finished task among the agents that usually succeed' };
 }
 
 /**

@@ -1,0 +1,116 @@
+/** The list of tasks that need a person, and the commands that finish a task by its id. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
+import { dailyProject } from './daily-project.ts';
+import { fleetOf, git } from './repositories.ts';
+
+const FIRST = 'Write the first file (id: first)';
+const SECOND = 'Write the second file (id: second, needs: first)';
+
+describe('the tasks that need a person', { timeout: 240_000 }, () => {
+  it('are listed over all runs, and are finished without the number of a run', async () => {
+    const { top, give, json, text, waiting } = dailyProject();
+    await give('Run the tests in CI (id: ci)', 'Break the parser (id: break)');
+    await give('Add a licence (id: licence)');
+    await give('Write a note (id: note)');
+    expect(await waiting()).toEqual(['question licence', 'change ci', 'failed break', 'ready note']);
+    expect((await json('review')).inbox).toEqual((await json('status')).inbox);
+    expect((await text('status')).text).toMatch(
+      /Which licence should I use\?.*ci: \.gitlab-ci\.yml.*very broken.*skein land note/,
+    );
+
+    await json('reply', 'licence', '-m', 'Use MIT');
+    await json('approve', 'ci');
+    await json('task', 'dismiss', 'break');
+    expect((await waiting()).toSorted()).toEqual(['ready ci', 'ready licence', 'ready note']);
+    for (const task of ['ci', 'licence', 'note']) expect((await text('land', task)).text).toContain(`landed: ${task}`);
+    expect(await waiting()).toEqual([]);
+    expect(readFileSync(join(top, 'LICENSE'), 'utf8')).toBe('MIT\n');
+    expect((await text('status')).text).not.toMatch(/needs you|needs attention/);
+    expect((await text('verify', '1')).code).toBe(0);
+  });
+
+  it('leave the list when git brings them to the branch, and return when that is undone', async () => {
+    const { top, give, waiting } = dailyProject();
+    await give('Write a note (id: note)');
+    git(top, 'merge', '-q', '--ff-only', 'skein/1');
+    expect(await waiting()).toEqual([]);
+    git(top, 'reset', '-q', '--hard', 'HEAD~');
+    expect(await waiting()).toEqual(['ready note']);
+    writeFileSync(join(top, '.skein/runs/1/cache/outline.json'), '{ torn');
+    expect(await waiting()).toEqual(['ready note']);
+  });
+
+  it('are not guessed if several have the id', async () => {
+    const { top, give, text } = dailyProject();
+    await give('Write a note (id: note)');
+    await give('Write another note (id: note)');
+    const before = git(top, 'rev-parse', 'HEAD');
+    const { code, text: said } = await text('land', 'note');
+    expect([code, git(top, 'rev-parse', 'HEAD')]).toEqual([2, before]);
+    expect(said).toMatch(/Write another note.*Write a note/);
+    expect((await text('land', '1', 'note')).code).toBe(0);
+    expect((await text('land', 'note')).code).toBe(0);
+  });
+});
+
+describe('a ready task', { timeout: 240_000 }, () => {
+  const ran = ({ tasks }) => tasks.map(({ id }) => id);
+
+  it('is skipped by its list, whose later tasks start from its commit', async () => {
+    const { top, list, run, text, waiting } = dailyProject();
+    const { tasks } = await run(list(FIRST));
+    const again = await run(list(FIRST));
+    expect(again).toMatchObject({ tasks: [], skipped: [{ id: 'first', reason: 'ready', branch: 'skein/1' }], exit: { code: 0 } });
+    expect(ran(await run(list(FIRST, SECOND)))).toEqual(['second']);
+    expect(git(top, 'rev-parse', 'skein/3~')).toBe(tasks[0].commit);
+    expect((await text('land', 'second')).text).toContain('landed: first, second');
+    expect(await waiting()).toEqual([]);
+    // A short run must close the memory that it has opened.
+    expect((await text('status')).text).toMatch(/memories default stopped/);
+  });
+
+  it('runs again with --rerun, other agents or evidence, after its dismissal, or from -m', async () => {
+    const { give, json, list, run } = dailyProject();
+    await run(list(FIRST));
+    await json('task', 'dismiss', 'first');
+    for (const more of [[], ['--rerun'], ['--agent=two'], ['--evidence=off']])
+      expect(ran(await run(list(FIRST), ...more)), more.join()).toEqual(['first']);
+    expect(ran(await run(list(FIRST)))).toEqual([]);
+    await give(FIRST);
+    expect(ran(await give(FIRST))).toEqual(['first']);
+  });
+
+  it('does not land with its run once it is dismissed', async () => {
+    const { top, give, json } = dailyProject();
+    await give(FIRST, 'Add a dependency (id: dependency)');
+    await json('task', 'dismiss', 'first');
+    expect(JSON.stringify(await json('land'))).toContain('install them with: npm install');
+    expect([existsSync(join(top, 'first.txt')), git(top, 'log', '-1', '--format=%s')]).toEqual([false, 'Add a dependency']);
+  });
+
+  it('is shown with every file of its commit, and can take the change of another candidate', async () => {
+    const { top, json, run, text } = dailyProject();
+    const { tasks } = await run(
+      '-m',
+      'A blank field must be 0 (id: blank)',
+      '--agent=two',
+      '--reproduce',
+      '--candidates=2',
+      '--evidence=off',
+    );
+    const files = 'files: README.md, blank.test.js (reproduction), parse.js';
+    expect((await text('runs', 'show', '1')).text).toContain(files);
+    expect((await text('review', 'blank')).text).toContain('+++ b/blank.test.js');
+    const { view } = (await (await fleetOf(top)).read('1')).value;
+    expect(pullRequestText(view).body).toMatch(/blank\.test\.js.*reproduction/);
+
+    const { fence, agent } = tasks[0].attempts.find(({ outcome }) => outcome === 'outscored');
+    await json('reply', 'blank', `--attempt=${fence}`);
+    await json('land', 'blank');
+    expect(readFileSync(join(top, 'README.md'), 'utf8')).toBe(`# Parse\nA blank field is 0 (${agent}).\n`);
+    expect(existsSync(join(top, 'blank.test.js'))).toBe(true);
+  });
+});
