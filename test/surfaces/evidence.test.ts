@@ -10,6 +10,7 @@ import { eventsBetween } from '../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../src/surfaces/cli/run/progress.ts';
 import { openTasks, runReportLines } from '../../src/surfaces/cli/run/report.ts';
 import { diffLines } from '../../src/surfaces/cli/run/review-diff.ts';
+import { summarise } from '../../src/surfaces/shared/summary.ts';
 import { diffPage } from '../../src/surfaces/shared/diff/diff-page.ts';
 import { attemptMarks, diffMarks } from '../../src/surfaces/shared/diff-marks.ts';
 import { RunEvent, RunSummary } from '../../src/surfaces/shared/schema.ts';
@@ -80,7 +81,9 @@ const assessed = (measured) => ({ review: [], verifiedBy: ['a'], crossTests: [],
 const reproduction = (over) => attempt({ role: 'reproduction', agent: 'tester', outcome: 'reproduced', change: null, ...over });
 const candidate = (fence, over) => attempt({ fence, isCandidate: true, ...over });
 const run = (tasks, over) => view(tasks, { spec: spec({ evidence: { candidates: 3, require: 'confirmed' } }), ...over });
-const summaryOf = (tasks) => dataOf(run(tasks), new Map(), null).summary;
+const versions = { skein: '0.1.0', node: '24.21.0', platform: 'linux-x64' };
+const summaryOf = (tasks) =>
+  summarise(run(tasks), { versions, now: 0, failOnOpen: false, agentsFound: [], notes: [], interrupted: false });
 const chosen = task('parse', 'Fix parse()', {
   evidence: CONFIRMED,
   attempts: [
@@ -162,7 +165,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain('\nSkein-Completion: confirmed (best of 3)\n');
     const { body } = pullRequestText(run([chosen]));
     expect(body).toContain(
-      '| confirmed (best of 3); 0 of 1 requirement left to the reviewer |\n\n## Evidence\n\nparse:\n\n- reproduction: 4 tests failed before and pass now\n',
+      '| confirmed (best of 3); 0 of 1 requirement left to the reviewer |\n\n## Files\n\n- parse: src/parse.ts (reproduction)\n\n## Evidence\n\nparse:\n\n- reproduction: 4 tests failed before and pass now\n',
     );
     expect(body).not.toContain('its tests pass already');
     const verdict = { ...buildVerdict(run([chosen])), costUsd: 1 };

@@ -24,7 +24,7 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
   const readyTasks = new ReadyTasks(site.repository, site.places);
   const runs: { readonly outline: RunOutline; readonly progress: TaskProgress }[] = [];
   const unreadable: string[] = [];
-  for (const run of only === undefined ? await storedRunNumbers(site) : [only]) {
+  for (const run of (await storedRunNumbers(site)).filter((one) => one === (only ?? one))) {
     const outline = await readOutline(site, run);
     // A run without a record is starting, or never did.
     if (!outline.ok && outline.problem.kind === 'missing') unreadable.push(outline.problem.what);

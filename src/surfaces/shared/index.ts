@@ -50,6 +50,10 @@ export {
   parseFlags,
   COMMON,
   NO_SUBCOMMAND,
+  CLUSTER,
+  MESSAGE_ONLY_FLAGS,
+  ON_CLUSTER,
+  ON_CLUSTER_FLEET,
 } from './flags.ts';
 export {
   type FlagType,

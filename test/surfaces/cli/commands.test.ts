@@ -197,13 +197,13 @@ describe('what loosens asks again', () => {
 describe('looking at runs', () => {
   test('status shows tasks, pids, memory, disk and cost by lease; a dead host is interrupted, with the line that goes on', async () => {
     const { out } = await skein(['status'], { ...plain, world: fleetOf(stored()) }).done;
-    expect(out).toContain('run 12  interrupted  1/3 landed  1 not done');
+    expect(out).toContain('run 12  interrupted  1/3 done  1 not done');
     expect(out).toContain('\n  skein resume 12\n');
     expect(out).toMatch(/lex {2}pid 4242 {2}claude -p {2}210 MB {2}1:00/);
-    expect(out).toMatch(/✓ {2}parse {2}fix the parser +landed/);
+    expect(out).toMatch(/✓ {2}parse {2}fix the parser +ready/);
     expect(out).toMatch(/○ {2}lex +speed up the lexer.* not done/);
-    expect(out).toMatch(/lex#2 {4}claude {2}rejected {2}unknown/);
-    expect(out).toContain('disk  private clones 1.2 GB, free unknown');
+    expect(out).toMatch(/lex#2 {4}claude {2}rejected +1 min/);
+    expect(out).not.toContain('free unknown');
     const document = JSON.parse((await skein(['status', 'skein/12'], { tty: 'none', world: fleetOf(stored()) }).done).out) as {
       summary: unknown;
     };
@@ -222,8 +222,8 @@ describe('looking at runs', () => {
   test('runs lists them newest first and says which to resume', async () => {
     const { out } = await skein(['runs'], { ...plain, world: fleetOf(stored()) }).done;
     const rows = out.split('\n');
-    expect(rows[0]).toBe('12  interrupted  1 of 3 tasks landed  2026-01-02 10:00  skein/12');
-    expect(rows[1]).toContain('11  finished     1 of 1 task landed');
+    expect(rows[0]).toBe('12  interrupted  1 of 3 tasks done  2026-01-02 10:00  skein/12');
+    expect(rows[1]).toContain('11  finished     1 of 1 task done');
     expect(rows.at(-2)).toBe('skein resume 12');
   });
 

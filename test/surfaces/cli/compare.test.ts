@@ -39,12 +39,12 @@ describe('skein compare', () => {
     const { code, out } = await skein(['compare', '1', '2'], { ...plain, world: world(first, second) }).done;
     expect(code).toBe(0);
     expect(out.replaceAll('\n', ' ')).toContain(
-      'run 1 (claude) landed 1 of 2 tasks in 3 min of agent time at a cost of $1.04; it submitted 3 changes. run 2 (codex) landed 2 of 2 tasks in 1 min 20 s of agent time at an unknown cost; it submitted 2 changes.',
+      'run 1 (claude) finished 1 of 2 tasks in 3 min of agent time at a cost of $1.04; it submitted 3 changes. run 2 (codex) finished 2 of 2 tasks in 1 min 20 s of agent time at an unknown cost; it submitted 2 changes.',
     );
     expect(out).not.toContain('not directly comparable');
     expect(out).toMatch(/run 1 \(claude\) +1 +3 +4 +3 +1 +3 min +\$1\.04/);
     expect(out).toMatch(/run 2 \(codex\) +2 +0 +2 +2 +2 +1 min 20 s +unknown/);
-    expect(out).toMatch(/lex +rejected after 2 attempts, 1 min 30 s, \$0\.52 +landed, 20 s/);
+    expect(out).toMatch(/lex +rejected after 2 attempts, 1 min 30 s, \$0\.52 +finished, 20 s/);
   });
 
   test('says when they were not asked the same question, and compares what is common', async () => {
@@ -77,13 +77,13 @@ describe('skein compare', () => {
     ]);
     const { out } = await skein(['compare'], { ...plain, world: world(mixed) }).done;
     expect(out).toContain(
-      'claude landed 2 of 2 tasks and submitted 2 changes; cheater landed 0 of 1 task and submitted 1 change;',
+      'claude finished 2 of 2 tasks and submitted 2 changes; cheater finished 0 of 1 task and submitted 1 change;',
     );
     expect(out).toMatch(/cheater +0 +1 +1 +1 +0 +0 /);
     expect(out).toMatch(/claude +2 +0 +2 +2 +2 +0 /);
     expect(out).toMatch(/infer +0 +0 +1 +1 +0 +1 /);
     expect(out).toContain('not directly comparable: 1 of 2 tasks were attempted by all 3 agents');
-    expect(out).toMatch(/lex +landed, 1 min, \$0\.42 +not attempted +not attempted/);
+    expect(out).toMatch(/lex +finished, 1 min, \$0\.42 +not attempted +not attempted/);
   });
 
   test('a run in which nobody tried anything says so', async () => {

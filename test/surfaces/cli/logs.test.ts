@@ -163,6 +163,6 @@ describe('progress and status', () => {
     const held = view([{ ...task('deps', 'Title', { state: 'held' }), detail: 'package-lock.json changed' }]);
     expect(newsBetween(view([]), held, STYLE)).toEqual(['% deps needs review: package-lock.json changed']);
     const { out } = await repositoryWith(held).call(['status'], 'both');
-    expect(out).toMatch(/1 to review[^]*deps .*needs review[^]*skein review \d+/);
+    expect(out).toMatch(/1 to review[^]*deps .*needs review[^]*package-lock\.json changed/);
   });
 });

@@ -64,7 +64,7 @@ describe('skein run on a terminal', () => {
     const { code, out } = await whole(RUN, { env: { NO_COLOR: '1' } });
     expect(code).toBe(1);
     const said = lines(out);
-    expect(said).toContain('landed 1 of 3 tasks');
+    expect(said).toContain('ready 1 of 3 tasks');
     expect(said).toContain('✓ parse fix the parser claude 1 file +14 -3 fffffffff');
     expect(said).toContain('✗ lex attempt 1 by claude');
     expect(said).toContain('check failed npm test: parse > empty input was green and is red');
@@ -361,7 +361,7 @@ describe('stopping', () => {
     const { code, out } = await whole(RUN, { last: view([task('parse', 'x', { state: 'queued', landing: null })], run) });
     expect(code).toBe(1);
     expect(lines(stripVTControlCharacters(out)).join(' ')).toContain(
-      'exit 1 nothing more could land: denied: forbidden by freeze; resolve that, then run skein resume 12',
+      'exit 1 nothing more could be committed: denied: forbidden by freeze; resolve that, then run skein resume 12',
     );
   });
 
@@ -373,7 +373,7 @@ describe('stopping', () => {
     const { code, err } = await call.done;
     expect(code).toBe(1);
     expect(err).toContain(
-      'skein: run 12 failed: database or disk is full\nnext:  landed changes are kept; continue with skein resume 12\n',
+      'skein: run 12 failed: database or disk is full\nnext:  finished changes are kept; continue with skein resume 12\n',
     );
   });
 });
@@ -397,7 +397,7 @@ describe('skein run without anybody to do the tasks', () => {
     expect(code).toBe(4);
     expect(seen.started).toEqual([]);
     expect(out).toMatch(/^estimate {2}2 tasks, 2 concurrent agents; simulated, nothing was started$/m);
-    expect(out).toMatch(/^ {2}would land {2}2 of 2 tasks/m);
+    expect(out).toMatch(/^ {2}would pass {2}2 of 2 tasks/m);
     expect(out).toContain('cost        unknown');
     expect(out).toContain('(2 of 2 measured');
     expect(err).toContain('skein run tasks.md --agent codex');

@@ -8,7 +8,6 @@ import type { Places } from '../../../runtime/embedded/places.ts';
 import { runCache } from '../history/run-cache.ts';
 import { git, gitOk } from '../workspace/io/repository/git.ts';
 import { runBranchRef } from '../workspace/io/repository/names.ts';
-import { Deliveries } from './deliveries.ts';
 
 const io = { exec: direct };
 
@@ -106,6 +105,7 @@ export class ReadyTasks {
     if (rest.length === 0 || runTip === undefined) return { ready: [], landed: [...landed] };
     const onRuns = await find(runTip);
     const row = { run, startedAt: new Date(startedAt).toISOString(), landed: work.hasPullRequests ? tasks.length : 0 };
+    const { Deliveries } = await import('./deliveries.ts');
     const delivered = await new Deliveries(this.#repository).read(row);
     const ready = rest.filter(
       ({ id, original }) => (onRuns.get(id) ?? 'reverted') !== 'reverted' && delivered.pullRequestOf(id, original) === null,

@@ -121,7 +121,7 @@ describe('a task on the branch', () => {
     sh('git checkout -q main; git commit -q --allow-empty -m Other; git cherry-pick skein/1~1');
     const { ids, said } = await read();
     expect(ids).toEqual(['write-tests']);
-    expect(said).toContain('skein/1 has not landed (skein land 1): csv');
+    expect(said).toContain('the result of run 1 is no longer available: csv');
   });
 });
 

@@ -4,8 +4,7 @@
  * spread into `flags` are shared sets of flags.
  */
 import { integer } from '../../shared/flag-types.ts';
-import { HOME } from '../../shared/flags.ts';
-import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { ON_CLUSTER_FLEET, HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 import { MESSAGE_FILTER } from './fleet.ts';
 

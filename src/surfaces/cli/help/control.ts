@@ -4,8 +4,7 @@
  * `acceptsIn` gives the type of the value for each subcommand.
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
-import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
-import { MESSAGE_ONLY_FLAGS, ON_CLUSTER } from './cluster-flags.ts';
+import { MESSAGE_ONLY_FLAGS, ON_CLUSTER, type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 

@@ -18,8 +18,7 @@ import {
   numberMatching,
   oneOf,
 } from '../../shared/flag-types.ts';
-import { ACCESS, type Flags, HOME } from '../../shared/flags.ts';
-import { CLUSTER } from './cluster-flags.ts';
+import { CLUSTER, ACCESS, type Flags, HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 export const RUNNING_FLEET: Flags = {

@@ -19,8 +19,7 @@ import {
   TARGET_TIME,
   timeout,
 } from '../../shared/flag-types.ts';
-import { type Flag, type Flags, HOME, YES } from '../../shared/flags.ts';
-import { CLUSTER } from './cluster-flags.ts';
+import { CLUSTER, type Flag, type Flags, HOME, YES } from '../../shared/flags.ts';
 
 export const AGENTS_MAX = 1_000_000;
 

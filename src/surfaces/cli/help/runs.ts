@@ -6,6 +6,9 @@
 import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
 import {
+  CLUSTER,
+  ON_CLUSTER,
+  ON_CLUSTER_FLEET,
   ACCESS,
   CHECK_SETTINGS,
   FAIL_ON,
@@ -19,7 +22,6 @@ import {
   RUN,
   YES,
 } from '../../shared/flags.ts';
-import { CLUSTER, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 import { SERVICE } from './fleet.ts';
 

@@ -21,8 +21,7 @@ import {
   type Pair,
   timeout,
 } from '../../shared/flag-types.ts';
-import { HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
-import { CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER, ON_CLUSTER_FLEET, HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 /** The flags with which `skein mcp` and `skein a2a` select a fleet to offer to their clients. */

@@ -14,6 +14,7 @@ import { requirementsLeftText } from '../../../core/protocol/completion.ts';
 import { dismissedTasks, originalId } from '../../../features/run/delivery/dismissals.ts';
 import { listedRequirements } from '../../../features/run/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../features/run/history/reproduction-patch.ts';
+import type { RunView } from '../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { decisionLines } from '../../../features/run/agents/context/run-context.ts';

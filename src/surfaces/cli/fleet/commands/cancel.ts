@@ -1,10 +1,9 @@
 /** `skein cancel`: cancels a task of a live run, one message of a running fleet, or all messages that match. */
 import { runNumber } from '../../../../operations/run-names.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
-import type { Parsed } from '../../../shared/flags.ts';
+import { MESSAGE_ONLY_FLAGS, type Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Reply, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { MESSAGE_ONLY_FLAGS } from '../../help/cluster-flags.ts';
 import { hasFleet } from '../../mesh/members.ts';
 import { cancelLiveTask, cancelTask } from '../cancel-task.ts';
 import { readMessageFilter } from '../filter-flags.ts';
