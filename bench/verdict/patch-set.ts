@@ -10,7 +10,6 @@
  *   reproduction.diff     optional: what a model left in the tree when it was given reproduction.prompt
  *   reproduction.prompt   optional: the replay fails unless this is the prompt that Skein gives
  *   feature               optional, empty: the issue asks for a feature
- *   no-sandbox            optional, empty: the check needs a copy of its dependencies, which --no-sandbox gives it
  *   held-out              optional, empty: the issue is not used to choose signals or thresholds
  */
 import { createHash } from 'node:crypto';
@@ -31,7 +30,6 @@ export interface Issue {
   readonly check: string | null;
   readonly isHeldOut: boolean;
   readonly isFeature: boolean;
-  readonly hasSandbox: boolean;
   /** Matches the text of the requirement that `requirements/incomplete.diff` lacks. Null without that folder. */
   readonly removed: RegExp | null;
   /** Ordered by the hash of their content, so that neither their source nor their truth decides a tie. */
@@ -58,7 +56,6 @@ export function readPatchSet(set: string): Issue[] {
       check: has('check') ? read('check') : null,
       isHeldOut: has('held-out'),
       isFeature: has('feature'),
-      hasSandbox: !has('no-sandbox'),
       removed: has('requirements') ? new RegExp(read('requirements/removed.txt'), 'i') : null,
       patches: patches.toSorted((a, b) => hash(a).localeCompare(hash(b))),
     };

@@ -64,7 +64,7 @@ export class Replay {
   }
 
   #skein(name: string, patches: readonly Patch[], flags: readonly string[]): Promise<{ task: ReplayedTask; cpuSeconds: number }> {
-    const { id, text, check, hasSandbox } = this.#issue;
+    const { id, text, check } = this.#issue;
     return this.#inCopy(name, async (tree) => {
       const tasks = join(tree, '../tasks.json');
       writeFileSync(tasks, JSON.stringify([{ id: 'issue', title: text.split('\n')[0]!.trim(), text }]));
@@ -78,7 +78,6 @@ export class Replay {
         '--max-attempts=1',
         ...selected,
         ...(check === null ? [] : ['--check', check]),
-        ...(hasSandbox ? [] : ['--no-sandbox']),
         ...flags,
       ];
       const { stdout, stderr, cpuSeconds } = await run(argv, tree, { ...process.env, SKEIN_CACHE: join(tree, '../cache') });

@@ -70,7 +70,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.see('Fields are trimmed.', '.diff-lines');
   });
 
-  it('is dismissed', async () => {
+  it('leaves the list when it is dismissed', async () => {
     await ui.checkView('/runs/2/tasks/break', { name: 'runs-failed', shows: 'very broken' });
     await ui.press('Dismiss…');
     await ui.press('Dismiss');
