@@ -129,7 +129,7 @@ export {
   shortfallReasons,
   uncheckedLines,
   unusableOutputLines,
-  addedTests,
+  reproductionPaths,
   fileListText,
   listedRequirements,
   taskContent,

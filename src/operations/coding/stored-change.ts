@@ -2,7 +2,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import { spellOut } from '../../core/structures/index.ts';
 import { allPatches, type ChangedFile, changedFiles, type FilePatch, type RunView } from '../../features/run/index.ts';
-import { addedTests, taskContent } from '../../features/run/verdict/evidence-display.ts';
+import { reproductionPaths, taskContent } from '../../features/run/verdict/evidence-display.ts';
 import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;
@@ -31,7 +31,7 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   const owner = tasks.find((task) => task.attempts.includes(attempt))!;
   const content = attempt.outcome === owner.state ? taskContent(owner) : null;
   const shown = content?.commit ?? attempt.change!;
-  const tests = new Set(content === null ? [] : addedTests(owner).map(({ path }) => path));
+  const tests = new Set(content === null ? [] : reproductionPaths(owner));
   const summary = {
     commit: attempt.change!,
     attempt: attempt.fence,

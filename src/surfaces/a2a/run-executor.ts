@@ -25,6 +25,7 @@ import type {
   RequestContext,
   TaskStore,
 } from '@a2a-js/sdk/server';
+import { exitText } from '../../core/structures/plain-names.ts';
 import { isAlive, type SurfaceRecords, type ProcessIdentity } from '../../platform/index.ts';
 import { type Call, type Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
 import type { RunSummary } from '../shared/schema.ts';
@@ -200,7 +201,7 @@ export class RunExecutor implements AgentExecutor {
       filename: '',
       mediaType: 'application/json',
     };
-    const about = { name: `run ${document.run}`, description: document.exit.why };
+    const about = { name: `run ${document.run}`, description: exitText(document.exit.why) };
     const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
     await publisher.publish(
       AgentEvent.artifactUpdate({ ...publisher.ids, artifact, append: false, lastChunk: true, metadata: {} }),
@@ -359,7 +360,7 @@ function outcomeText({ run, tasks, exit }: RunSummary): string {
   if (asking !== undefined)
     return `The agent made no change, and asks:\n${asking.lastMessage}\nSend the task again with the answer, or ${asking.next}`;
   const held = tasks.find(({ state }) => state === 'held');
-  if (held === undefined) return exit.why;
+  if (held === undefined) return exitText(exit.why);
   return [
     'The change is not ready, because it needs review:',
     ...(held.needsReview ?? []).map(({ kind, detail }) => `- ${kind}: ${detail}`),

@@ -95,8 +95,8 @@ describe('skein a2a', () => {
       }
       if (payload?.$case === 'artifactUpdate') patch = String(payload.value.artifact!.parts[0]!.content!.value);
     }
-    expect(heard).toContainEqual(expect.stringMatching(/landed as [0-9a-f]{12}/));
-    expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks landed`);
+    expect(heard).toContainEqual(expect.stringMatching(/ready as [0-9a-f]{12}/));
+    expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks are finished`);
     expect(patch).toContain('+sum("the");');
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
   });

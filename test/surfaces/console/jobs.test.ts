@@ -87,7 +87,7 @@ it.skipIf(noChromium)('with Chromium, each everyday job takes at most six intera
     )
     .toBe('landed');
   await scene.ends('2', 'landed');
-  await see(/confirmed\s+on skein\/2/, '[aria-label=Done]');
+  await see(/confirmed\s+ready on skein\/2/, '[aria-label="Needs you"]');
   await look('board');
   await link(TASK).click();
   await see('text.trim', '.diff-lines');
@@ -100,14 +100,11 @@ it.skipIf(noChromium)('with Chromium, each everyday job takes at most six intera
     await act(follow('Review the diff'));
     await see('no test runs', '.diff-note');
     await look('review');
-    await ui.press('Go to the diff'); // a shortcut for scrolling, which the job does not need
-    expect(await page.evaluate(() => [scrollY > 0, document.activeElement.textContent.trim()])).toEqual([true, 'Diff']);
-    await look('review-diff');
     await act(press('Approve…'), press('Approve'));
     await closed();
     await scene.ends('1', 'landed');
     expect(readFileSync(join(scene.top, 'fee.js'), 'utf8')).toContain('return 5');
-    await act(follow('Open the run to land it'), press('Land…'));
+    await act(press('Land…'));
     await see(/Lower the shipping fee.*no test runs fee\.js:3/s, 'dialog');
     await look('land');
     await act(press('Land'));

@@ -54,6 +54,7 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
 
   it('shows both sides of a change that fails its reproduction', async () => {
     await ui.goto('/runs/1/tasks/ship');
+    await ui.page.locator('.runs-summary summary').click();
     await ui.see('reproduction: 1 test fails with the change', '[aria-label=Evidence]');
     await ui.see("+require('node:test')('free from 50'", '[aria-label="The tests of the reproduction"]');
     await ui.see(/5 == 0/, '[aria-label="The failure of the reproduction"]');
@@ -64,14 +65,14 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
 
   it('has the label on the card, and marks the lines that the tests do not pin down', async () => {
     await ui.goto('/runs');
-    await ui.see(/unproven\s+on skein\/2\s+no regression.*no test runs billing.js:4/s, '[aria-label=Done]');
+    await ui.see(/unproven\s+ready on skein\/2\s+no regression.*no test runs billing.js:4/s, '[aria-label="Needs you"]');
     await ui.see(/unproven\s+needs review/, '[aria-label="Needs you"]');
     await ui.checkScreen('runs-evidence-board');
     await ui.goto('/inbox?kind=change');
     await ui.see('unproven', '.inbox-card');
     await ui.checkScreen('runs-evidence-inbox');
     await ui.goto('/runs/2/tasks/ship');
-    await ui.see('no test runs billing.js:4', '[aria-label=Evidence]');
+    await ui.see('no test runs billing.js:4', '.runs-summary summary');
     await ui.see('no test would notice if', '.diff-note');
     await ui.see(/no test runs th/, '.diff-note');
     expect((await texts('.diff-code:has([aria-label="no test runs this line"])')).join('\n')).toContain(
@@ -103,12 +104,16 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
 
   it('are compared side by side after the run has ended', async () => {
     await ui.goto('/runs/1/tasks/blank');
-    await ui.see(/confirmed\s+on skein\/1/, '.page-head');
+    await ui.see('ready on skein/1', '.page-head');
+    await ui.see('confirmed', '.runs-summary');
     await ui.see('text.trim', '.diff-lines');
     await ui.checkScreen('runs-confirmed');
     await ui.page.getByRole('link', { name: 'Compare 3 candidates' }).click();
     await ui.see('Attempt 3 ranks above attempt 2: it does better on the reproduction.', '[aria-label=Ranking]');
-    await ui.see(/confirmed\s+accepted.*script.*\$0\.25.*passed.*1 file\s+\+1.*text\.trim/s, '[aria-label="Attempt 3"]');
+    await ui.see(
+      /confirmed\s+accepted.*script.*\$0\.25.*passed.*2 files\s+\+14.*text\.trim.*blank\.test\.js[^\n]*\s*reproduction/s,
+      '[aria-label="Attempt 3"]',
+    );
     await ui.see(/verified\s+outscored.*passed.*1 test fails with the change.*2 files.*text === ''/s, '[aria-label="Attempt 2"]');
     await ui.see(/rejected.*failed.*return 0/s, '[aria-label="Attempt 4"]');
     expect(await ui.page.locator('[aria-label="Attempt 4"] .runs-label').count()).toBe(0);
@@ -120,13 +125,13 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
     git(top, 'add', 'other.txt');
     git(top, 'commit', '-q', '-m', 'Other work');
     await ui.goto('/runs/1');
-    await ui.see('1 on skein/1', '.page-head');
+    await ui.see('1 ready on skein/1', '.page-head');
     await ui.press('Land…');
     await ui.see(/blank\s+confirmed.*only if its tests still pass/s, 'dialog');
     await ui.checkScreen('runs-land-rebase');
     await ui.press('Land');
     await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
-    await ui.see(/confirmed\s+on main/, '.board-card');
+    await ui.see(/confirmed\s+landed on main/, '.board-card');
     await ui.checkScreen('runs-landed');
   });
 });

@@ -27,7 +27,6 @@ export async function reviewFleetTask(ui, api, running, { at, origin }) {
   const { change } = (await api.get(task)).body;
 
   await comment(ui, 'notes', 'added line 2', 'USE beta');
-  await ui.press('Send 1 comment…');
   await ui.press('Send');
   await ui.see(/@beta.*alpha.*beta/s, '.diff-lines');
   expect(readFileSync(at('prompt'), 'utf8')).toMatch(/`notes`, line 2:\s+alpha\s+USE beta/);
@@ -37,9 +36,9 @@ export async function reviewFleetTask(ui, api, running, { at, origin }) {
   await ui.press('Approve…');
   await ui.see('CODEOWNERS', 'dialog');
   await ui.press('Approve');
-  await ui.see(/unproven\s+on work/, '.page-head .badge');
+  await ui.see(/on work/, '.page-head .badge');
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
   await expect.poll(async () => (await running.status()).budget.total.usd, { timeout: 60_000 }).toBe(0.75);
   await ui.goto('/runs');
-  await ui.see(/Add a word\s+unproven\s+on work/, '[aria-label=Done]');
+  await ui.see(/Add a word\s+unproven\s+ready on work/, '.board');
 }

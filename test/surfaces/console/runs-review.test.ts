@@ -73,11 +73,11 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     await ui.checkScreen('runs-review');
     await ui.page.reload();
     expect(await ui.page.getByLabel('Your comment on src/cart.ts, line 4').inputValue()).toBe('Make it 75 euros.');
-    await ui.press('Send 2 comments…');
-    await ui.page.getByLabel('Message (optional)').fill('x'.repeat(7990));
+    await ui.see(/line 4.*75 euros.*line 3.*old carts/s, '[aria-label="Line comments"]');
+    await ui.page.getByLabel('Reply to the agent (optional)').fill('x'.repeat(7990));
     await ui.press('Send');
-    await ui.see('nothing was sent', 'dialog');
-    await ui.page.getByLabel('Message (optional)').fill('Nearly there.');
+    await ui.see('nothing was sent', '.review-reply');
+    await ui.page.getByLabel('Reply to the agent (optional)').fill('Nearly there.');
     await ui.checkScreen('runs-reply');
     await ui.press('Send');
     await ui.see('7500', '.diff-lines');

@@ -81,8 +81,8 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.see('# again', '.diff-lines');
     await ui.press('Approve…');
     await confirm('Approve');
-    await ui.see('Approved: ci is on skein/1', '.toasts');
-    await ui.see(/unproven: [a-z ]+; approved by ada/);
+    await ui.see('Approved: ci is ready on skein/1', '.toasts');
+    await ui.see(/unproven\s+[a-z ]+; approved by ada/);
 
     await ui.goto('/runs/1?tab=list');
     await ui.press('Add task…');
@@ -91,7 +91,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.checkScreen('runs-add');
     await confirm('Add task');
     await run.reaches('write-notes', 'landed');
-    await ui.see(/write-notes\s+on skein\/1\s+unproven/, '.table');
+    await ui.see(/write-notes\s+ready on skein\/1\s+unproven/, '.table');
   });
 
   it('lands the live run after showing its plan', async () => {
@@ -101,7 +101,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.checkScreen('runs-land');
     await confirm('Land');
     await ui.see('Landed: main is at', '.toasts');
-    await ui.see('2 on main', '.page-head');
+    await ui.see('2 landed on main', '.page-head');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
   });
@@ -127,9 +127,8 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
 
   it('replies to a task of a run that has ended, and shows the conversation', async () => {
     await ui.goto('/runs/1/tasks/ask');
-    await ui.press('Reply…');
-    await ui.page.locator('dialog textarea').fill('Once more');
-    await confirm('Send');
+    await ui.page.getByLabel('Reply to the agent').fill('Once more');
+    await ui.press('Send');
     await ui.see('Sent to ask.2', '.toasts');
     await expect
       .poll(async () => (await run.fleet.read('1')).value, WAIT)

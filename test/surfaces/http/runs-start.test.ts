@@ -170,7 +170,9 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
   });
 
   it('resumes a run that reached its limit, once, and only up to the configured limit', async () => {
-    const choice = { file: 'tasks.md', costMax: 250_000 };
+    expect((await plan({ file: 'tasks.md' })).body.details.join()).toContain('skipped, ready on skein/1');
+    write('more.md', '- [ ] Write three (id: three)\n- [ ] Write four (id: four, needs: three)\n');
+    const choice = { file: 'more.md', costMax: 250_000 };
     expect((await start(choice, (await plan(choice)).body.plan, 'b')).body).toEqual({ run: '3' });
     await expect.poll(async () => (await api.get('/runs/3')).body.resume, SLOWLY).toEqual({ session: 1, needsCostMax: true });
     await scene.ends('3', 'landed', 'ready');

@@ -141,7 +141,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
 
   it('cancels a working task, which ends the run, and then refuses edits', async () => {
     await run.reaches('after-ci', 'landed');
-    expect((await operate('/tasks/ci/cancel')).body).toMatchObject({ status: 409, detail: 'task ci has already landed' });
+    expect((await operate('/tasks/ci/cancel')).body).toMatchObject({ status: 409, detail: 'task ci is already finished' });
     expect((await operate('/tasks/slow/cancel')).status).toBe(200);
     await run.live.ended;
     await expect.poll(async () => (await get('/runs/1')).states, WAIT).toEqual({ landed: 2, cancelled: 2, open: 1, blocked: 1 });

@@ -148,7 +148,7 @@ export { namesOfTest, requirementResults, type TestOutcomes } from '../verdict/c
 export { allowedKinds } from '../verdict/core/review.ts';
 export { FILES_IN_RECORD } from './actor/bounds.ts';
 export {
-  addedTests,
+  reproductionPaths,
   fileListText,
   taskContent,
   taskLabel,

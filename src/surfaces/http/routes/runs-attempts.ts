@@ -3,7 +3,7 @@
  * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { addedTests } from '../../../features/run/verdict/evidence-display.ts';
+import { reproductionPaths } from '../../../features/run/verdict/evidence-display.ts';
 import {
   allPatches,
   type ChangedFile,
@@ -183,7 +183,7 @@ async function findChange(context: ApiContext, which: AttemptAddress) {
   const read: ReadCommit =
     cache.last?.commit === commit ? cache.last : { commit, files: unwrap(await changedFiles(repository, commit)) };
   cache.last = read;
-  const tests = new Set(commit === change ? [] : addedTests(task).map(({ path }) => path));
+  const tests = new Set(commit === change ? [] : reproductionPaths(task));
   return {
     repository,
     change,

@@ -22,17 +22,22 @@ export interface Labelled {
 export function taskContent(task: work.TaskRecord): TaskContent | null {
   const attempt = chosenAttempt(task);
   if (attempt === undefined) return null;
-  const tests = addedTests(task);
-  const content = task.content ?? contentOfAttempts(attempt, task.state === 'landed' ? tests : []);
-  const paths = new Set(tests.map(({ path }) => path));
+  const paths = reproductionPaths(task);
+  const content = task.content ?? contentOfAttempts(attempt, task.state === 'landed' && paths.size > 0 ? authorsFiles(task) : []);
   const files = content.files.map((file) => (paths.has(file.path) ? { ...file, isReproduction: true as const } : file));
   return { ...content, commit: task.merge === undefined ? (task.commit ?? content.commit) : content.commit, files };
 }
 
-/** The files of the task's reproduction, if it is part of the task's commit. */
-export function addedTests(task: work.TaskRecord): readonly work.FileChange[] {
-  const isAdded = task.evidence?.reproduction?.status === 'passes' && chosenAttempt(task)?.withoutReproduction === undefined;
-  return isAdded ? (task.attempts.findLast(({ outcome }) => outcome === 'reproduced')?.files ?? []) : [];
+/** The paths of the task's reproduction, if it is part of the task's commit. */
+export function reproductionPaths(task: work.TaskRecord): ReadonlySet<string> {
+  const result = task.evidence?.reproduction;
+  if (result?.status !== 'passes' || chosenAttempt(task)?.withoutReproduction !== undefined) return new Set();
+  // The evidence has only the first paths, and an old attempt's record has none.
+  return new Set([...result.paths, ...authorsFiles(task).map(({ path }) => path)]);
+}
+
+function authorsFiles({ attempts }: work.TaskRecord): readonly work.FileChange[] {
+  return attempts.findLast(({ outcome }) => outcome === 'reproduced')?.files ?? [];
 }
 
 /** Names the first `max` files, and those of the reproduction in any case. */

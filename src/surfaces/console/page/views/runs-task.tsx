@@ -191,6 +191,7 @@ function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: 
           Boolean,
         );
   lines.push(...notes.map((note) => escapeInvisible(note)));
+  if (state === 'open' && !IS_REPORT) lines.push('You can retry the task, with a hint for its agent.');
   if (followUp !== null)
     lines.push(
       <>
