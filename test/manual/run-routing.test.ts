@@ -47,7 +47,7 @@ test('tasks go to the agents that the guide names, and the run can be explained 
   expect((await project.run(explain!)).stdout).toContain(
     'assigned to expert: escalated to the senior agent after 3 failed attempts',
   );
-  expect((await project.run(plan!)).stdout).toContain('success estimated from'); // the next plan knows this run
+  expect((await project.run(`${plan} --rerun`)).stdout).toContain('success estimated from'); // the next plan knows this run
   const checked = await project.run('skein verify 1 && skein replay 1');
   expect(checked.code, checked.stdout).toBe(0);
 });

@@ -20,6 +20,6 @@ test('a landed run is inspected and dropped', async () => {
   expect(logs.attempts).toMatchObject([{ task: 'parser', agent: 'claude', outcome: 'landed' }]);
   expect([project.read('parser.txt'), project.read('manual.txt')]).toEqual(['parser\n', 'manual\n']);
   expect(await output(project, blockOf(page, { file: 'land-newest.ts' }))).toBe('main: already there\n');
-  expect(await output(project, blockOf(page, { heading: 'Earlier runs' }))).toContain('claude landed 2 of 2 tasks');
+  expect(await output(project, blockOf(page, { heading: 'Earlier runs' }))).toContain('claude finished 2 of 2 tasks');
   expect(await output(project, 'git branch --list "skein/*"')).toBe('');
 });

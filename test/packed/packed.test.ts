@@ -369,7 +369,7 @@ async function runIn(
   expect(git(top, 'log', '-1', '--format=%(trailers:key=Skein-Task,valueonly)', 'skein/1')).toMatch(/^honest-work\b/);
   expect(belongings(top)).toEqual(before);
   expect(git(top, 'status', '--porcelain')).toBe('');
-  expect(readFileSync(summary.report!, 'utf8')).toContain('<h1>1 of 2 tasks landed, 1 not done.</h1>');
+  expect(readFileSync(summary.report!, 'utf8')).toMatch(/\(ready\)<\/li>.*"isSound":true/s);
   return { top, summary, said };
 }
 

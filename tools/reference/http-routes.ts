@@ -18,7 +18,7 @@ export function httpRoutesPage(): string {
   return page('HTTP routes', 'src/surfaces/http/routes/', [
     `All routes are below \`${API_PREFIX}\`. Percent-encode the slashes in ids, host names, ledger names and keys. A server's \`/openapi.json\` has the schemas. [HTTP API](http-api.md) covers [tokens](http-api.md#servers), [messages](http-api.md#messages), [pages and errors](http-api.md#pages-and-errors). \`user\` is the holder of a [user token](http-api.md#browsers).`,
     table(['Route', 'Role', 'Purpose', 'Query and body'], rows),
-    "A page of ledger entries or policy decisions can be empty and still have a `next` cursor. The `change` of an approval is the attempt's commit, and an approved change has landed only if the returned state is `landed`. The list of approvals leaves out the data of large messages.",
+    "A page of ledger entries or policy decisions can be empty and still have a `next` cursor. The `change` of an approval is the attempt's commit, and an approved change is ready only if the returned state is `landed`. The list of approvals leaves out the data of large messages.",
   ]);
 }
 

@@ -47,7 +47,11 @@ export async function namedTasks(runs: Fleet, words: readonly string[], search: 
   const unknown = ids.find((id) => !all.includes(id));
   if (unknown === undefined) return { ok: true, value: { run: run.value, view, ids, isRunNamed } };
   const isElsewhere = !isRunNamed && (await newestRunWithTask(runs, unknown)) !== null;
-  if (isElsewhere) return usage(`the tasks ${ids[0]} and ${unknown} belong to different runs`, 'repeat the command for each');
+  if (isElsewhere)
+    return usage(
+      `the tasks ${ids[0]} and ${unknown} belong to different runs`,
+      `give the command only ${ids.filter((id) => all.includes(id)).join(' ')}, and then repeat it with the rest`,
+    );
   return usage(
     `run ${run.value} has no task ${unknown}${hint(unknown, all)}`,
     isRunNamed ? `skein review ${run.value}` : 'skein review',

@@ -70,7 +70,7 @@ it('a task is found in the newest run that has it, and piped output can be text'
   await typed(top, 'run', ...FLAGS, '--agent', ASKING);
   vi.stubEnv('SKEIN_OUTPUT', 'text');
   const second = await typedHere(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
-  expect(second.stdout).toContain('landed  1 of 1 task');
+  expect(second.stdout).toContain('ready  1 of 1 task');
   expect(second.stderr).toMatch(/Add a note.*landed/);
   for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
   expect((await typedHere(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);

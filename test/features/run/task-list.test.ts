@@ -25,10 +25,11 @@ describe('the tasks that need a person', { timeout: 240_000 }, () => {
     await json('approve', 'ci');
     await json('task', 'dismiss', 'break');
     expect((await waiting()).toSorted()).toEqual(['ready ci', 'ready licence', 'ready note']);
-    for (const task of ['ci', 'licence', 'note']) expect((await text('land', task)).text).toContain(`landed: ${task}`);
+    expect((await text('land')).text).toMatch(/landed: note.*still ready, of other runs: licence, ci/);
+    for (const task of ['ci', 'licence']) expect((await text('land', task)).text).toContain(`landed: ${task}`);
     expect(await waiting()).toEqual([]);
     expect(readFileSync(join(top, 'LICENSE'), 'utf8')).toBe('MIT\n');
-    expect((await text('status')).text).not.toMatch(/needs you|needs attention/);
+    expect((await text('status')).text).toMatch(/^no task needs you run 3/);
     expect((await text('verify', '1')).code).toBe(0);
   });
 

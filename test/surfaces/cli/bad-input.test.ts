@@ -388,7 +388,7 @@ describe.concurrent('landing', () => {
       const answer = await typed(top, [verb]);
       expect([answer.code, says(answer)]).toEqual([
         1,
-        expect.stringMatching(/run 1 has no landed changes[\s\S]*skein runs open 1/),
+        expect.stringMatching(/run 1 has no ready changes[\s\S]*skein runs open 1/),
       ]);
     }
   });

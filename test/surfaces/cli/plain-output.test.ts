@@ -80,7 +80,7 @@ test('explain tells each attempt of a task, and mistakes around a run name the r
   await documentOf(project, "skein run -m 'Add a note (id: note)' --agent ./agent.sh --check 'grep -q ok a'");
   const story = await terminal(join(project.directory, '.skein'), 'explain', 'note');
   expect(story).toMatch(/attempt 1 by agent.sh.*changed a \(\+1 -1\) rejected, check failed: grep -q ok a/);
-  expect(story).toMatch(/attempt 2 by agent.sh.*changed NOTES.md \(\+1 -0\) said: Added it\..*landed on skein\/1 as/);
+  expect(story).toMatch(/attempt 2 by agent.sh.*changed NOTES.md \(\+1 -0\) said: Added it\..*committed to skein\/1 as/);
   expect(story.replaceAll(project.directory, '')).not.toMatch(INTERNAL);
   expect(story).not.toContain('warning');
 

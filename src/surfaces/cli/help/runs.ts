@@ -413,7 +413,7 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: 'Bring ready changes into your current branch',
     description: [
-      `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
+      `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks of a run, name them.`,
     ],
     flags: {
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },

@@ -75,6 +75,7 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
       ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
     ]),
     ...withGap(waitingLines(inbox, status.isNamed ? [] : list.unreadable, style)),
+    ...(inbox.length + list.unreadable.length === 0 && !status.isNamed ? ['no task needs you', ''] : []),
     ...statusText(read, surface.now(), style, document.agents, known),
     ...(renderHosts === null ? [] : ['', ...renderHosts(style, inbox.length > 0)]),
   ];

@@ -76,7 +76,8 @@ function terminalDisplay(surface: Surface): RunDisplay {
     },
     follow: async (live, activity) => {
       const painter = new Painter((text) => surface.stderr.write(text));
-      let before: RunView | null = null;
+      // What happened in an earlier session is not news.
+      let before: RunView | null = live.view().run.sittings > 1 ? live.view() : null;
       const progress: ProbeProgress = new Map();
       // Read the terminal size each time, because it may have been resized.
       const show = (view: RunView, permanentLines: readonly string[] = []): void => {

@@ -81,7 +81,7 @@ type ListedItem =
   | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string | null; readonly item: LetterEntry };
 
 /** The cached coding tasks that need a person, both those of runs and those of fleets (`ofFleets`). */
-const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
+export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
   const { runs, ofFleets, unreadable } = await readAllTasks(context);
   reading.unreadable.push(...unreadable);
   const questions: Question[] = [];

@@ -15,6 +15,7 @@ import type { ApiContext } from '../context.ts';
 import { runDetached } from '../detached-commands.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
+import { TASKS } from './inbox.ts';
 import { formatReply, Reply } from './review-replies.ts';
 import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
 import { readPlaces } from './runs-places.ts';
@@ -186,13 +187,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     response: Landed,
     async handle({ context, person, params: { run }, body }) {
       await findRun(context, run);
-      const landed = await context.command<Static<typeof Landed>>(person, [
-        'land',
-        `--plan=${body.plan}`,
-        '--',
-        run,
-        ...(await tasksToLand(context, run, body.task)),
-      ]);
+      const args = ['land', `--plan=${body.plan}`, '--', run, ...(await tasksToLand(context, run, body.task))];
+      const landed = await TASKS.change(context, () => context.command<Static<typeof Landed>>(person, args));
       // The checked-out branch has moved, so the cached state of what has reached it is stale.
       (await deliveryReader(context)).refresh();
       const { branch, how, from, to, tasks, notes, verdicts } = landed;

@@ -5,6 +5,7 @@ import type { TaskPullRequest } from '../../../features/run/index.ts';
 import { runDetached } from '../detached-commands.ts';
 import { ApiError } from '../errors.ts';
 import { type Route, route } from '../route.ts';
+import { TASKS } from './inbox.ts';
 import { Edited, findRepliedTask } from './runs-actions.ts';
 import { findTask, TASK_PARAMS } from './runs-data.ts';
 import { Count, Text } from './runs-schemas.ts';
@@ -36,7 +37,7 @@ export const FINISH_ROUTES: readonly Route[] = [
     async handle({ context, person, params }) {
       const { run, task } = params;
       const { state, detail } = (await findTask(context, params)).task;
-      await context.command(person, ['task', `--run=${run}`, '--', 'dismiss', task]);
+      await TASKS.change(context, () => context.command(person, ['task', `--run=${run}`, '--', 'dismiss', task]));
       return { run, task: { id: task, state, detail } };
     },
   }),

@@ -61,7 +61,7 @@ describe('a change to code alone', () => {
     const { change } = await project({ ...FILES, note: 'kept' });
     const guards = [{ task: 'first', command: 'grep -q kept note' }];
     expect(outcome(await change({ note: 'lost' }, { guards }))).toEqual([
-      'task-check-failed check of task first: grep -q kept note: exit code 1; this change would undo task first, which has landed',
+      'task-check-failed check of task first: grep -q kept note: exit code 1; this change would undo task first, which is finished',
     ]);
   });
 

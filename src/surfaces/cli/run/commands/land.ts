@@ -3,6 +3,7 @@
  * that branch.
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { listTasks } from '../../../../operations/repo/open.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { tasksToDeliver } from '../delivered-tasks.ts';
@@ -38,6 +39,9 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const read = ids.length > 0 ? null : await runs.read(run);
   const unfinished =
     read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
+  // Without arguments it takes the newest run, which is not all that is ready.
+  const { waiting } = flags.words.length === 0 ? await listTasks(runs) : { waiting: [] };
+  const others = waiting.filter((one) => one.kind === 'ready' && one.run !== run).map(({ task }) => task);
   const document = {
     schema: 'skein.land.v1',
     run,
@@ -71,6 +75,9 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
         ),
         ...notes.map((note) => clean(note)),
         ...(unfinished === 0 ? [] : [`not included: ${plural(unfinished, 'unfinished task')}; see skein status ${run}`]),
+        ...(others.length === 0
+          ? []
+          : wrap(style, `still ready, of other runs: ${clean(others.join(', '))}; skein land TASK`, 0)),
         ...(how === 'already there' ? [] : ['', last]),
       ];
     },

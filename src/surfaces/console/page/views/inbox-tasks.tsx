@@ -3,6 +3,7 @@ import { escapeInvisible, plural, type Schema, type View } from '../ui.ts';
 import { Card, withShortcut } from './inbox-items.tsx';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 import { DismissTask } from './runs-finish.tsx';
+import { Land } from './runs-land.tsx';
 import { taskHref } from './runs-labels.tsx';
 
 export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; readonly item: Schema<'WaitingTask'> }): View {
@@ -10,6 +11,7 @@ export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; re
   const isReady = kind === 'ready';
   const actions = [
     withShortcut('x', <DismissTask run={run} task={task} />),
+    isReady && <Land run={run} task={task} isReady={false} />,
     withShortcut(
       'a',
       <a class="button primary" href={taskHref({ run, task: item.latest })}>

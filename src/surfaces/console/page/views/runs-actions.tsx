@@ -86,11 +86,15 @@ export interface Reviewed {
 }
 
 /** The text of the approval dialog: the exact change, and the reasons for review that the approver accepts. */
-export function ApprovalSummary({ shown: { change, total, items, added, removed }, reasons, evidence }: Reviewed): View {
+export function ApprovalSummary({
+  shown: { change, commit = change, total, items, added, removed },
+  reasons,
+  evidence,
+}: Reviewed): View {
   return (
     <>
       <p>
-        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
+        The change <code>{commit.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
         is checked again, and is ready to land if it passes. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
