@@ -61,7 +61,7 @@ describe('the demo scripts, with an empty HOME', () => {
   it('npm run start:kill lands each task exactly once', () => {
     const { status, stdout, stderr } = start('kill.ts');
     expect(status, stdout + stderr).toBe(0);
-    expect(stdout).toContain('4 commits on skein/1, 0 landed twice, tests in a fresh checkout: passed');
+    expect(stdout).toContain('4 commits on skein/1, 0 committed twice, tests in a fresh checkout: passed');
   }, 600_000);
 });
 

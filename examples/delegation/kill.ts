@@ -17,7 +17,7 @@ const skein = (...args: string[]): string[] => [...process.execArgv, bin, ...arg
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 
 say(
-  `starting a run with scripted agents in ${top}\nfour tasks can land; one breaks tests (headers) and one skips a test (streams)`,
+  `starting a run with scripted agents in ${top}\nfour tasks can pass; one breaks tests (headers) and one skips a test (streams)`,
 );
 const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2'), {
   cwd: top,
@@ -28,13 +28,13 @@ for await (const line of createInterface({ input: run.stderr })) {
   const event = JSON.parse(line) as { type: string; task?: string };
   if (event.type !== 'landed') continue;
   run.kill('SIGKILL');
-  say(`kill -9 ${run.pid}, right after ${event.task} landed`);
+  say(`kill -9 ${run.pid}, right after ${event.task} was committed`);
   break;
 }
 await killed;
 const listed = spawnSync(process.execPath, skein('runs'), { cwd: top, encoding: 'utf8' });
 const [row] = (JSON.parse(listed.stdout) as { runs: { run: string; phase: string; landed: number; tasks: number }[] }).runs;
-say(`skein runs: run ${row!.run} is ${row!.phase}, ${row!.landed} of ${row!.tasks} tasks landed`);
+say(`skein runs: run ${row!.run} is ${row!.phase}, ${row!.landed} of ${row!.tasks} tasks done`);
 say('\nskein resume 1');
 const resumed = spawnSync(process.execPath, skein('resume', '1'), { cwd: top, encoding: 'utf8' });
 const summary = JSON.parse(resumed.stdout) as { landed: number; tasks: { id: string; state: string }[] };
@@ -52,6 +52,6 @@ const tests = spawnSync('node', ['--test'], { cwd: join(clone, 'tree'), encoding
 git(top, 'worktree', 'remove', '--force', join(clone, 'tree'));
 rmSync(clone, { recursive: true, force: true });
 say(
-  `\n${landed.length} commits on skein/1, ${twice.length} landed twice, tests in a fresh checkout: ${tests.status === 0 ? 'passed' : 'FAILED'}`,
+  `\n${landed.length} commits on skein/1, ${twice.length} committed twice, tests in a fresh checkout: ${tests.status === 0 ? 'passed' : 'FAILED'}`,
 );
 process.exit(tests.status === 0 && twice.length === 0 && landed.length === 4 && summary.landed === 4 ? 0 : 1);

@@ -60,7 +60,7 @@ assert.equal(await skein('verify', '1'), 0);
 
 console.log(`
 Success: all 3 tasks are on the branch skein/1.
-  - Two bug fixes landed, each confirmed by an independent test that failed before it.
+  - Two bug fixes are ready, each confirmed by an independent test that failed before it.
   - One plausible fix passed every test, including its own, but lost the timeout event.
     The reproduction caught that, and the agent completed the fix.
   - One wrong fix broke existing tests and was rejected; the agent retried with the error.

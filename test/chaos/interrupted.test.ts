@@ -95,7 +95,7 @@ describe('the same run, interrupted in every way', () => {
     git(top, 'switch', '-q', 'main');
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]); // its work is in no other branch
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: true })).toEqual([]);
-    const unmerged = { ok: false, problem: { what: expect.stringContaining('3 landed commits') as unknown } };
+    const unmerged = { ok: false, problem: { what: expect.stringContaining('3 ready commits') as unknown } };
     expect(await fleet.drop('1', { force: false })).toMatchObject(unmerged);
     expect(await fleet.drop('1', { force: true })).toMatchObject({ ok: true });
     expect(git(top, 'for-each-ref', '--format=%(refname)')).toBe('refs/heads/main');

@@ -280,7 +280,7 @@ describe('a fork', () => {
     const told = value(await fleet.explain(run, task)).lines.map(({ what }) => what);
     expect(told).toEqual([
       expect.stringContaining(`skein explain ${task} --run 1`),
-      `already landed as ${git(top, 'rev-parse', 'skein/1')}`,
+      `already committed as ${git(top, 'rev-parse', 'skein/1')}`,
     ]);
     expect(await fleet.explain(run, 'nobody')).toMatchObject({
       ok: false,
