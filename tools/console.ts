@@ -1,15 +1,18 @@
-/** `node tools/console.ts`: writes the bundled console, and its views for a run's report, to `dist/`. */
+/** `node tools/console.ts`: writes the bundled console, and its views for a run's report, to `dist/`. Scripts are compressed. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { brotliCompressSync } from 'node:zlib';
 import { bundleConsole, bundleReport } from './console/bundle.ts';
 
-const directory = new URL('../dist/surfaces/console/public/', import.meta.url);
-const files = await bundleConsole();
-rmSync(directory, { recursive: true, force: true });
-mkdirSync(directory, { recursive: true });
-for (const [name, text] of files) writeFileSync(new URL(name, directory), text);
+function writeFolder(folder: string, files: Iterable<readonly [name: string, text: string]>): void {
+  const directory = new URL(`../dist/surfaces/console/${folder}/`, import.meta.url);
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  for (const [name, text] of files) {
+    if (name.endsWith('.js')) writeFileSync(new URL(`${name}.br`, directory), brotliCompressSync(text));
+    else writeFileSync(new URL(name, directory), text);
+  }
+}
 
-const report = new URL('../report/', directory);
+writeFolder('public', await bundleConsole());
 const { script, style } = await bundleReport();
-mkdirSync(report, { recursive: true });
-writeFileSync(new URL('report.js', report), script);
-writeFileSync(new URL('report.css', report), style);
+writeFolder('report', Object.entries({ 'report.js': script, 'report.css': style }));

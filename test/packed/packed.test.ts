@@ -56,7 +56,9 @@ async function fetchTools(): Promise<void> {
 
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
-    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:deploy|docs|examples|python)\//.test(path));
+    const others = skein.packed.filter(
+      (path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js|\.js\.br)$|^(?:deploy|docs|examples|python)\//.test(path),
+    );
     expect(others.toSorted()).toEqual([
       'CHANGELOG.md',
       'LICENSE',
@@ -65,6 +67,7 @@ describe('what is published', () => {
       'dist/package.json',
       'dist/surfaces/console/public/app.css',
       'dist/surfaces/console/public/licenses.txt',
+      'dist/surfaces/console/report/report.css',
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);

@@ -4,7 +4,8 @@
  */
 import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
-import { extname } from 'node:path';
+import { basename, extname } from 'node:path';
+import { brotliDecompressSync } from 'node:zlib';
 import { AGENT_STATES } from '../../features/mesh/index.ts';
 import type { BootData } from './page/cells.ts';
 import { palette, TOKENS } from './theme.ts';
@@ -59,11 +60,11 @@ export async function findAsset(path: string): Promise<Asset | null> {
 export async function reportAssets(): Promise<{ readonly script: string; readonly style: string }> {
   const extension = extname(import.meta.filename);
   const tool = new URL(`../../../tools/console/bundle${extension}`, import.meta.url);
-  const read = (name: string): Promise<string> => readFile(new URL(`report/${name}`, import.meta.url), 'utf8');
+  const read = (name: string): Promise<string> => readBuilt(new URL(`report/${name}`, import.meta.url));
   const { script, style } =
     extension === '.ts'
       ? await ((await import(tool.href)) as { bundleReport: typeof reportAssets }).bundleReport()
-      : { script: await read('report.js'), style: await read('report.css') };
+      : { script: await read('report.js.br'), style: await read('report.css') };
   return { script, style: `:root{${COLORS.join(';')}}${style}` };
 }
 
@@ -75,7 +76,10 @@ async function loadFiles(): Promise<Files> {
     return ((await import(tool.href)) as { bundleConsole(): Promise<Files> }).bundleConsole();
   }
   const directory = new URL('public/', import.meta.url);
-  const read = async (name: string): Promise<[string, string]> => [name, await readFile(new URL(name, directory), 'utf8')];
+  const read = async (name: string): Promise<[string, string]> => [
+    basename(name, '.br'),
+    await readBuilt(new URL(name, directory)),
+  ];
   return new Map(await Promise.all((await readdir(directory)).map(read)));
 }
 
@@ -89,3 +93,9 @@ const PAGE = `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Skein console</title><link rel="icon" href="data:image/svg+xml,${ICON}"><script>${ADD_SLASH}</script><link rel="stylesheet" href="console.css"><script type="application/json" id="boot">${JSON.stringify(BOOT)}</script><script type="module" src="page/app.js"></script></head>
 <body><div id="app"></div><noscript>The console needs JavaScript; skein top and skein status show the same in a terminal.</noscript></body></html>
 `;
+
+/** The package has its scripts compressed, to keep it small. */
+async function readBuilt(file: URL): Promise<string> {
+  const bytes = await readFile(file);
+  return (file.pathname.endsWith('.br') ? brotliDecompressSync(bytes) : bytes).toString();
+}
