@@ -13,7 +13,8 @@ if (executable === undefined) throw new Error('chromium is not on PATH');
 const browser = await openBrowser();
 try {
   const page = await browser.newPage({ viewport: { width: 1200, height: 800 }, colorScheme: 'light' });
-  await page.goto(pathToFileURL(report).href);
+  await page.goto(`${pathToFileURL(report).href}#/runs/1/tasks/timeout`);
+  await page.locator('.diff-lines').first().waitFor();
   await page.screenshot({ path: IMAGE });
 } finally {
   await browser.close();
