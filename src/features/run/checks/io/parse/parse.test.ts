@@ -136,6 +136,30 @@ not ok 3 is two
     },
   ],
   [
+    'mocha, with a failing test that prints indented lines',
+    `
+  suite
+    deep
+   9: }
+  10: export default Main;
+      1) bad
+      ✔ later
+    ✔ last
+
+  2 passing (4ms)
+  1 failing
+
+  1) suite
+       deep
+         bad:
+     Error: no
+`,
+    {
+      tests: { 'suite > deep > bad': 'fail', 'suite > deep > later': 'pass', 'suite > last': 'pass' },
+      counts: { passed: 2, failed: 1, skipped: 0 },
+    },
+  ],
+  [
     'jest --verbose',
     `  console.log
     log line

@@ -246,6 +246,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
   const headings = new Headings();
   let inResults = file === null;
   let fileName = '';
+  const failures = file === null ? mochaFailureLines(all) : new Map<string, number>();
   for (const line of all) {
     if (ends.test(line)) {
       inResults = false;
@@ -266,14 +267,35 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
       continue;
     }
     const name = withoutDuration(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
-    const above = headings.above(depth);
     const sign = mark[1]!;
+    // What a failing test prints looks like headings, so take its suites from mocha's list of failures.
+    for (const [level, suite] of suitesOfFailure(all, failures.get(sign), depth, name).entries())
+      headings.open(2 * level + 2, suite);
+    const above = headings.above(depth);
     named.push([
       path(fileName === '' ? above : [fileName, ...above], name),
       /^[-○✎]$/.test(sign) ? 'skip' : /^(?:✕|×|✖|\d+\))$/.test(sign) ? 'fail' : 'pass',
     ]);
   }
   return named;
+}
+
+/** By the mark of a failure, such as `2)`, the index of its first line in the list that follows mocha's totals. */
+function mochaFailureLines(all: readonly string[]): Map<string, number> {
+  const lines = new Map<string, number>();
+  const start = all.findIndex((line) => /^ {2}\d+ failing$/.test(line));
+  for (let at = start; start !== -1 && at < all.length; at++) {
+    const mark = `${lines.size + 1})`;
+    if (all[at]!.startsWith(`  ${mark} `)) lines.set(mark, at);
+  }
+  return lines;
+}
+
+/** That list has one line for each suite, and then `name:`. Empty if the entry has another form, as before mocha 4. */
+function suitesOfFailure(all: readonly string[], at: number | undefined, depth: number, name: string): string[] {
+  if (at === undefined) return [];
+  const [first = '', ...rest] = all.slice(at, at + depth / 2).map((line) => line.trim());
+  return rest.at(-1) === `${name}:` ? [first.replace(/^\d+\) /, ''), ...rest.slice(0, -1)] : [];
 }
 
 const mocha: Reader = {
