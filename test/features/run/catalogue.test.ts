@@ -341,7 +341,7 @@ describe.concurrent('branches and restarts', () => {
     expect(stopped.run.detail).toContain(`skein/1 is checked out in ${elsewhere}`);
     expect(exit(stopped)).toMatchObject({
       code: 1,
-      why: expect.stringMatching(/^nothing more could land: .*; resolve that, then run skein resume 1$/),
+      why: expect.stringMatching(/^nothing more could be committed: .*; resolve that, then run skein resume 1$/),
     });
     expect(git(elsewhere, 'status', '--porcelain')).toBe('');
 

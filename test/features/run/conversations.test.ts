@@ -71,7 +71,7 @@ it('a task is found in the newest run that has it, and piped output can be text'
   vi.stubEnv('SKEIN_OUTPUT', 'text');
   const second = await typedHere(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
   expect(second.stdout).toContain('ready  1 of 1 task');
-  expect(second.stderr).toMatch(/Add a note.*landed/);
+  expect(second.stderr).toMatch(/Add a note is ready/);
   for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
   expect((await typedHere(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
   expect((await typedHere(top, ['explain', 'm'])).stdout).toContain('in run 1');
@@ -85,7 +85,7 @@ it('a task is found in the newest run that has it, and piped output can be text'
   expect(await typed(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
   expect(await typed(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
   expect(await typed(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
-  expect(await typed(top, 'review', 'm')).toMatchObject({ code: 1, next: 'skein review 1' });
+  expect(await typed(top, 'review', 'm')).toMatchObject({ run: '1', inbox: [{ kind: 'question', task: 'm' }] });
   expect(await typed(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
 });
 

@@ -61,7 +61,7 @@ describe('reputation', { timeout: 120_000 }, () => {
       'user.md': '- [ ] App (checks: grep right lib.txt)\n',
     });
     const repairedAfter = async (name) => {
-      expect(await typed(top, 'run', `${name}.md`, '--agent', name, '--no-sandbox')).toMatchObject({ landed: 1 });
+      expect(await typed(top, 'run', `${name}.md`, '--agent', name, '--no-sandbox', '--rerun')).toMatchObject({ landed: 1 });
       return (await typed(top, 'agents', 'show', 'author')).reputation.repaired;
     };
     await repairedAfter('author');

@@ -49,7 +49,7 @@ describe('a change that alters what judges it', () => {
     expect(await typed(top, 'approve', '1', 'ci', '--change', '0000000')).toMatchObject({ code: 1, kind: 'refused' });
     expect(await typed(top, 'approve', 'other')).toMatchObject({
       code: 1,
-      what: 'task other does not need review: it is landed',
+      what: 'task other does not need review: it is finished',
     });
 
     const approved = await typed(top, 'approve', '1', 'ci', '--change', held[0]!.change.slice(0, 12));

@@ -70,5 +70,8 @@ it('follows the state of a pull request that skein pr opened', TIMEOUT, async ()
 
   // A squash that takes its message from the description, with other content than the run's.
   git(top, 'commit', '--allow-empty', '-qm', `Add the first file (#1)\n\n${readFileSync(join(outside, 'body'), 'utf8')}`);
-  expect((await plan()).skipped).toMatchObject([{ id: 'first', reason: 'landed' }]);
+  expect((await plan()).skipped).toMatchObject([
+    { id: 'first', reason: 'landed' },
+    { id: 'second', reason: 'ready' },
+  ]);
 });

@@ -106,9 +106,10 @@ it('passes a record to a later run while its change is in the base, also after a
     'echo "$SKEIN_PROMPT"; cat "$SKEIN_TASK_FILE"; echo 1 > src/total.js',
     'echo 1 > src/sum.js',
   );
-  const runAll = async () => (await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended).document;
+  const runAll = async (...more) =>
+    (await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK, ...more]).ended).document;
   await runAll();
-  await runAll();
+  await runAll('--rerun');
   git(top, 'merge', '--squash', 'skein/2');
   git(top, 'commit', '-qm', 'Tax (#2)');
   writeFileSync(join(top, 'tasks.yaml'), '  - { id: total, title: Add total, needs: [tax] }\n', { flag: 'a' });
