@@ -54,4 +54,4 @@ export {
 } from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
-export { TOOL_TYPE, describeToolCall, toolArguments, type ExactField } from './data-summary.ts';
+export type { TOOL_TYPE, describeToolCall, toolArguments, ExactField } from './data-summary.ts';

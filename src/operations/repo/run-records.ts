@@ -18,8 +18,6 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
-import { storeVersion } from '../../features/run/history/reputation/archive.ts';
-import { runCache } from '../../features/run/history/run-cache.ts';
 import type { RunOutline } from './run-outline.ts';
 import { runGauges, viewFromRecords } from '../../features/run/projection.ts';
 import { directorySize } from '../../features/run/plan/disk-space.ts';
@@ -69,7 +67,13 @@ export async function storedRunNumbers({ places }: Site): Promise<string[]> {
   return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
 }
 
+const loadCacheModules = () =>
+  Promise.all([import('../../features/run/history/reputation/archive.ts'), import('../../features/run/history/run-cache.ts')]);
+/** Kept, because even a repeated `import()` is slow for hundreds of runs. */
+let cacheModules: ReturnType<typeof loadCacheModules> | undefined;
+
 export async function readOutline(site: Site, run: string): Promise<Outcome<RunOutline>> {
+  const [{ storeVersion }, { runCache }] = await (cacheModules ??= loadCacheModules());
   const version = storeVersion(site.places.store(run));
   const cache = runCache<RunOutline>(site.places, run, 'outline', version);
   const cached = cache.get();

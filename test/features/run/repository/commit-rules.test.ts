@@ -68,7 +68,7 @@ it("runs the user's hooks and scripts, not those that the run brings", async () 
 it('rewords only commits whose tree changed, and tells a squash from the same task id of another clone', async () => {
   const b = await twoTasks();
   commit(b.top, { 'theirs.txt': 't' }, `Other work\n\nSkein-Run: ${b.run}\nSkein-Task: one 1`);
-  await land(b, { rebased: (message: string, later: number) => message.replace('Verdict: 0', `Verdict: ${later} later`) });
+  await land(b, { rebased: ({ message }, later) => message.replace('Verdict: 0', `Verdict: ${later} later`) });
   expect(sh(b.top, 'log', '-2', '--format=%(trailers:key=Skein-Verdict,valueonly,separator=)')).toBe('0 later\n1 later');
   sh(b.top, 'reset', '-q', '--hard', b.base);
   sh(b.top, 'merge', '-q', '--squash', `skein/${b.run}`);
