@@ -118,7 +118,7 @@ async function allocateAndOpen(
   const learned = import('../../features/run/history/run-memory.ts')
     .then(({ rememberRuns }) => rememberRuns(site.repository))
     .catch(() => 0);
-  const ended = live.value.ended.finally(() => learned);
+  const ended = Promise.allSettled([live.value.ended, learned]).then(() => live.value.ended);
   ended.catch(() => {}); // a caller need not wait for the end
   return { ok: true, value: { ...live.value, ended } };
 }

@@ -47,14 +47,14 @@ export function dailyProject() {
     top,
     json,
     /** The exit code, and what a terminal would show. */
-    async text(...args) {
+    text: async (...args) => {
       const { code, out, err } = await skein(top, args, { SKEIN_OUTPUT: 'text' }).ended;
       return { code, text: (out + err).replaceAll(/\s+/g, ' ') };
     },
     give: (...titles) => json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--evidence=off'),
     run: (...args) => json('run', ...args, ...options),
     /** Writes a task list outside the repository, and returns its path. */
-    list(...titles) {
+    list: (...titles) => {
       const path = join(dirname(top), 'list.md');
       writeFileSync(path, titles.map((title) => `- [ ] ${title}\n`).join(''));
       return path;

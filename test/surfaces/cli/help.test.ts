@@ -66,7 +66,7 @@ test('the full overview lists each command once, on one line of 80 columns, with
 describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
   test('lists every flag and subcommand, and a guide that exists', async () => {
     const text = await help(name);
-    expect(flagsIn(text).toSorted()).toEqual([...Object.keys(command.flags), 'json', 'help'].toSorted());
+    expect(flagsIn(text).map(String).toSorted()).toEqual([...Object.keys(command.flags), 'json', 'help'].toSorted());
     for (const subcommand of subcommandsOf(name)) {
       expect(text).toMatch(new RegExp(`^  ${subcommand}\\b`, 'm'));
       expect(command.usage).toContain(subcommand);

@@ -60,7 +60,9 @@ test('outside git, doctor finds nothing missing and init writes a fleet', async 
 });
 
 test.each(['init --fleet', 'init --chat', 'init', 'shards init'])('the starter of skein %s has a .gitignore', async (line) => {
-  const { directory, read } = scratchProject();
+  const made = scratchProject();
+  const { directory } = made;
+  const read = (path) => made.read(path);
   if (line !== 'shards init') expect((await skein(directory, ...line.split(' '), '--print')).code).toBe(0);
   expect(readdirSync(directory)).toEqual([]);
   expect((await skein(directory, ...line.split(' '))).code).toBe(0);
@@ -73,13 +75,17 @@ test.each([
   [true, '.env/\n', 'node_modules\n.env\n.skein\n', 'added node_modules, .env, .skein to .gitignore\n'],
   [false, '/node_modules/\n.skein\n', '.env\n', 'added .env to .gitignore\n'],
 ])('an existing .gitignore gets only what it lacks (in git: %s, %j)', async (isInGit, before, added, stderr) => {
-  const { directory, read } = scratchProject({ git: isInGit, files: { '.gitignore': before } });
+  const made = scratchProject({ git: isInGit, files: { '.gitignore': before } });
+  const { directory } = made;
+  const read = (path) => made.read(path);
   expect(await typedHere(directory, ['init', '--fleet'])).toMatchObject({ code: 0, stderr });
   expect(read('.gitignore')).toBe(before + added);
 });
 
 test('a .gitignore that is a link is left alone, with a warning', async () => {
-  const { directory, read } = scratchProject({ files: { shared: 'dist\n' } });
+  const made = scratchProject({ files: { shared: 'dist\n' } });
+  const { directory } = made;
+  const read = (path) => made.read(path);
   symlinkSync('shared', join(directory, '.gitignore'));
   expect((await typedHere(directory, ['init', '--fleet'])).stderr).toContain('not written (it is not a regular file)');
   expect(read('shared')).toBe('dist\n');

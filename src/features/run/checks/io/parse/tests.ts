@@ -282,13 +282,14 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
 
 /** By the mark of a failure, such as `2)`, the index of its first line in the list that follows mocha's totals. */
 function mochaFailureLines(all: readonly string[]): Map<string, number> {
-  const lines = new Map<string, number>();
+  const found = new Map<string, number>();
   const start = all.findIndex((line) => /^ {2}\d+ failing$/.test(line));
-  for (let at = start; start !== -1 && at < all.length; at++) {
-    const mark = `${lines.size + 1})`;
-    if (all[at]!.startsWith(`  ${mark} `)) lines.set(mark, at);
+  if (start === -1) return found;
+  for (let at = start; at < all.length; at++) {
+    const mark = `${found.size + 1})`;
+    if (all[at]!.startsWith(`  ${mark} `)) found.set(mark, at);
   }
-  return lines;
+  return found;
 }
 
 /** That list has one line for each suite, and then `name:`. Empty if the entry has another form, as before mocha 4. */
