@@ -136,7 +136,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(text).toContain(
       "verified by npm test: parses; the change's own author may have written the test\n      test strength not measured\n",
     );
-    expect(text).toMatch(/rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt landed\)/);
+    expect(text).toMatch(/rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt passed\)/);
     expect(text).not.toContain('its tests pass already');
   });
 
@@ -145,7 +145,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(lines.map((line) => line.trim())).toEqual([
       'attempt 1 (reproduction) by tester: not usable',
       'attempt 2 (reproduction) by tester: wrote the reproduction',
-      'attempt 3 (candidate 1) by claude: landed',
+      'attempt 3 (candidate 1) by claude: accepted',
       'attempt 4 (candidate 2) by claude: rejected',
       'attempt 5 (candidate 3) by claude: outscored',
     ]);

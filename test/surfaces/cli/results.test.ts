@@ -18,7 +18,7 @@ test('the summary shows the label and the last message of every task', async () 
   const value = { view: run, state: 'stored', asOf: T0, processes: [], disk: { usedBytes: null, freeBytes: null } } as const;
   const world = fleetOf({ read: async () => ({ ok: true, value }) });
   const { out } = await skein(['runs', 'show', '12'], { env: { NO_COLOR: '1' }, width: 120, world }).done;
-  expect(out).toMatch(/unproven: new tests pass\n +test strength not measured\n +agent output +I added a placeholder/);
+  expect(out).toMatch(/unproven: new tests pass\n +test strength not measured\n.*\n +agent output +I added a placeholder/);
   expect(out).toMatch(/agent output +I could not fix it\.[^]* more lines: --json\n[^]*Shall I go on\?/);
   expect(out).toMatch(/agent output +All tests pass\./);
 });
