@@ -16,7 +16,7 @@ export type Step =
   /** A call of one of Skein's memory tools. */
   | { readonly memory: 'recall' | 'propose'; readonly input: object }
   | { readonly say: string }
-  | { readonly refuse: 'login' | 'rate-limit' | 'overloaded' | 'quota' }
+  | { readonly refuse: 'login' | 'rate-limit' | 'overloaded' | 'outage' | 'quota' }
   /** A subscription's usage limit, which resets at this Unix time in seconds. */
   | { readonly limitedUntil: number }
   /** The request is never answered. */
@@ -238,18 +238,21 @@ const REFUSALS: Record<ModelRequest['api'], Record<Refusal, readonly [number, ob
   anthropic: {
     login: [401, { type: 'authentication_error', message: 'invalid x-api-key' }],
     'rate-limit': [429, { type: 'rate_limit_error', message: 'Too many requests this minute' }],
+    outage: [500, { type: 'api_error', message: 'Internal server error' }],
     overloaded: [529, { type: 'overloaded_error', message: 'Overloaded' }],
     quota: [400, { type: 'invalid_request_error', message: 'Your credit balance is too low to access the Anthropic API.' }],
   },
   openai: {
     login: [401, { type: 'invalid_request_error', code: 'invalid_api_key', message: 'Incorrect API key provided' }],
     'rate-limit': [429, { type: 'requests', code: 'rate_limit_exceeded', message: 'Too many requests this minute' }],
+    outage: [500, { type: 'server_error', message: 'Internal server error' }],
     overloaded: [503, { type: 'server_error', code: 'server_is_overloaded', message: 'Overloaded' }],
     quota: [429, { type: 'usage_limit_reached', message: 'The usage limit has been reached' }],
   },
   gemini: {
     login: [400, { code: 400, status: 'INVALID_ARGUMENT', message: 'API key not valid. Please pass a valid API key.' }],
     'rate-limit': [429, { code: 429, status: 'RESOURCE_EXHAUSTED', message: 'Too many requests this minute' }],
+    outage: [500, { code: 500, status: 'INTERNAL', message: 'Internal server error' }],
     overloaded: [503, { code: 503, status: 'UNAVAILABLE', message: 'Overloaded' }],
     quota: [
       429,

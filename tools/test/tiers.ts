@@ -65,7 +65,7 @@ export const LONG: readonly string[] = [
   'examples/delegation/demonstration.test.ts',
   'examples/incident/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
-  'test/operations/watch{,-linear,-restarts,-waits}.test.ts',
+  'test/operations/watch{,-linear,-provider,-restarts,-waits}.test.ts',
   'test/features/flow/killed.test.ts',
   'test/features/memory/{commands,cutting-world}.test.ts',
   'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',

@@ -21,6 +21,8 @@ import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } f
 import { withTranscript } from './agents/io/transcript/recorder.ts';
 import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
 import { removeTree } from './workspace/io/repository/remove-tree.ts';
+import { ProviderPauses } from './agents/io/provider-pauses.ts';
+import { readCaller } from './caller.ts';
 import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
@@ -70,8 +72,10 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
       request.verb === 'propose' && typeof request['text'] === 'string' && mask(request['text']) !== request['text']
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
+  const pauses = (run: string): ProviderPauses | null =>
+    readCaller(places, run)?.waitsForProvider === true ? new ProviderPauses(places.usageLimits) : null;
   const agent = withTranscript(
-    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), mask, memory, knownLimits: places.usageLimits }),
+    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), mask, memory, knownLimits: places.usageLimits, pauses }),
     places,
     mask,
   );

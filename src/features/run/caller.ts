@@ -20,6 +20,8 @@ export interface RunCaller {
   readonly counted?: number;
   /** Whether the decisions of its landed tasks outlast the run, because other tasks may depend on them. */
   readonly keepsDecisions?: true;
+  /** Whether every failure of a model provider pauses the agent, instead of stopping the run. */
+  readonly waitsForProvider?: true;
   /** The remote branch that the run's work was pushed to. */
   readonly branch?: string;
   readonly calls?: readonly { readonly message: string; readonly at: number }[];
@@ -44,7 +46,11 @@ export function noteCall(places: Places, run: string, message: string): void {
     writeCaller(places, run, { ...caller, calls: [...calls, { message, at: Date.now() }] });
 }
 
-export function updateCaller(places: Places, run: string, change: Pick<RunCaller, 'cluster' | 'counted' | 'branch'>): void {
+export function updateCaller(
+  places: Places,
+  run: string,
+  change: Pick<RunCaller, 'cluster' | 'counted' | 'branch' | 'waitsForProvider'>,
+): void {
   const before = readCaller(places, run)!;
   const after = { ...before, ...change };
   if (JSON.stringify(after) !== JSON.stringify(before)) writeCaller(places, run, after);

@@ -3,10 +3,12 @@ import type { CodingRequest } from './contract.ts';
 
 export type Progress =
   | { readonly is: 'working' }
-  | { readonly is: 'budget' }
+  | { readonly is: 'budget'; readonly detail?: string }
+  | { readonly is: 'provider'; readonly agent: string; readonly cause: string; readonly detail: string }
   | { readonly is: 'usage-limit'; readonly agent: string; readonly until: number };
 
-export type ProgressListener = (request: CodingRequest, progress: Progress) => Promise<unknown>;
+/** `warning` is for the operator, and comes with only one of the calls that it concerns. */
+export type ProgressListener = (request: CodingRequest, progress: Progress, warning?: string) => Promise<unknown>;
 
 /** A step that reserves money starts at once if the budget has room. If it has not started after this time, it is waiting. */
 const ADMISSION_MS = 3000;
@@ -26,16 +28,16 @@ export class ProgressReporter {
   }
 
   /** Reports are delivered in order. One that fails is dropped, because it affects only what people are shown. */
-  report(progress: Progress): void {
+  report(progress: Progress, warning?: string): void {
     clearTimeout(admissionTimers.get(this.#message));
     admissionTimers.delete(this.#message);
-    if (this.#last === (this.#last = JSON.stringify(progress))) return;
-    this.#sending = this.#sending.then(() => this.#listener?.(this.#request, progress)).catch(() => {});
+    if (this.#last === (this.#last = JSON.stringify(progress)) && warning === undefined) return;
+    this.#sending = this.#sending.then(() => this.#listener?.(this.#request, progress, warning)).catch(() => {});
   }
 
   /** Reports a wait for the budget, unless another report comes first. */
-  expectAdmission(): void {
+  expectAdmission(detail: string): void {
     clearTimeout(admissionTimers.get(this.#message));
-    admissionTimers.set(this.#message, setTimeout(() => this.report({ is: 'budget' }), ADMISSION_MS).unref());
+    admissionTimers.set(this.#message, setTimeout(() => this.report({ is: 'budget', detail }), ADMISSION_MS).unref());
   }
 }

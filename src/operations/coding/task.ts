@@ -8,12 +8,14 @@
  */
 import { work } from '../../core/contracts/index.ts';
 import { NonRetryableError } from '../../features/flow/index.ts';
-import { noteCall } from '../../features/run/caller.ts';
+import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
+import { noteCall, updateCaller } from '../../features/run/caller.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
 import { type LiveRun, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { followRemote, pushAndStoreVerdict, withBranch } from './delivery.ts';
+import { ProviderWait } from './provider-wait.ts';
 import { nextSession } from './sessions.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
 import { newState, spendBetween, storedDecisions, totalCost, withCost, withNewRun } from './task-state.ts';
@@ -23,6 +25,8 @@ import { orRetry } from './workplace.ts';
 const KILL_MS = 3000;
 /** A session that has to wait longer than this for a usage limit is ended, so that other tasks can use its slot and budget. */
 const LIMIT_WAIT_MS_MAX = 30_000;
+/** The same for a provider's failure. With less time left, ending the session could interrupt its next attempt. */
+const PROVIDER_WAIT_MS_MAX = 2000;
 
 /** What `workStep` has to reserve. */
 type Due = { readonly usd: number } | { readonly isFree: true };
@@ -36,28 +40,36 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
     const chars = call.request.reply?.text.length ?? 0;
     if (chars > work.REPLY_CHARS_MAX)
       throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
-    call.progress.report({ is: 'working' });
+    // `workStep` returns the time to sleep until.
+    if ((await new ProviderWait(call).admit()) !== null) return { isFree: true };
     let { currentRun, pushed } = await followRemote(call);
     if (currentRun !== null && (await approveHeld(call, currentRun))) ({ currentRun, pushed } = await followRemote(call));
     const session = await nextSession(call, currentRun, pushed);
-    if (session === null)
-      return currentRun === null ? withBranch(call, call.state.verdict!) : pushAndStoreVerdict(call, currentRun, pushed);
+    if (session === null) {
+      if (currentRun === null) return withBranch(call, call.state.verdict!);
+      const verdict = await pushAndStoreVerdict(call, currentRun, pushed);
+      if (verdict.isOverBudget !== true) return verdict;
+      return { ...verdict, message: [verdict.message, ...notionalPriceNotes(currentRun.view.run.spec)].join('; ') };
+    }
     if (session.isMerge === true) return { isFree: true };
-    const { costMax } = await call.runRequest();
-    call.progress.expectAdmission();
+    const { costMax, agents } = await call.runRequest();
+    const requested = agents.map(({ name, spec }) => ({ name, kind: 'preset' as const, argv: spec.split(' ') }));
+    call.progress.expectAdmission(notionalPriceNotes(currentRun?.view.run.spec ?? { agents: requested }).join(''));
     return { usd: Math.max(0, costMax - totalCost(call.state)) / 1e6 };
   });
 }
 
 /**
- * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session met a usage
- * limit, or a budget's current window had too little left, returns the time at which it can continue. With `isFree`, the step
+ * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If its agent is
+ * paused, or a budget's current window had too little left, returns the time at which it can continue. With `isFree`, the step
  * has reserved nothing: git merges and the checks run, and an agent that this needs is left to the next step. Returns a verdict
  * if the supervisor no longer wants the work.
  */
 export function workStep(call: TaskCall, isFree: boolean): Promise<number | CodingVerdict | null> {
   return call.step(async () => {
-    call.progress.report({ is: 'working' });
+    const provider = new ProviderWait(call);
+    const pausedUntil = await provider.admit();
+    if (pausedUntil !== null) return pausedUntil;
     const [reserved, before] = [await call.meter.reservation(), totalCost(call.state)];
     const { currentRun, pushed } = await followRemote(call);
     const session = await nextSession(call, currentRun, pushed);
@@ -78,18 +90,21 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const runMax = isFree ? (currentRun?.view.run.spent ?? 0) : Math.max(0, taskMax - costOfOtherRuns);
     const shown = isFree ? { shownCostMax: Math.max(0, costMax - costOfOtherRuns) } : {};
     const attachments = isFree ? [] : (call.request.attachments ?? []);
-    const view = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
+    if (currentRun !== null) markSupervised(call, currentRun.run);
+    const ended = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
       const live = await session.start({ costMax: runMax, costDayMax, ...shown });
-      return live === null ? null : followSession(call, live, isFree);
+      return live === null ? null : followSession(call, live, isFree, provider);
     });
-    if (view === null) return null;
+    if (ended === null) return null;
+    const { view, drainedFor } = ended;
     const { reason, detail } = view.run;
     // `mergesInto` means that the new run exists only for a merge, and `startRun` has stopped it on purpose.
     if (currentRun === null && call.state.mergesInto !== undefined) return null;
-    const limit = usageLimitWait(view, Date.now());
+    // A short pause may be over by the time that the session has ended.
+    const limit = usageLimitWait(view, Date.now()) ?? drainedFor;
     if (limit !== null) {
       await call.save({ ...call.state, awaitsBudget: true });
-      call.progress.report({ is: 'usage-limit', ...limit });
+      provider.report(view, limit);
       return limit.until;
     }
     if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${detail}`);
@@ -100,7 +115,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
     if (!isOutOfBudget || reserved?.renewsAt == null) return null;
     await call.save({ ...call.state, awaitsBudget: true });
-    call.progress.report({ is: 'budget' });
+    call.progress.report({ is: 'budget', detail: notionalPriceNotes(view.run.spec).join('') });
     return reserved.renewsAt;
   });
 }
@@ -171,12 +186,23 @@ async function approveHeld(call: TaskCall, { run, view }: CurrentRun): Promise<b
   return true;
 }
 
-/** Waits for the end of a session, and commits its costs and attempts as they occur. */
-async function followSession(call: TaskCall, live: LiveRun, awaitsBudget: boolean): Promise<RunView> {
+/** Nobody would resume a supervised run that a provider has stopped. */
+function markSupervised({ workplace }: TaskCall, run: string): void {
+  if (workplace.supervisor !== undefined) updateCaller(workplace.places, run, { waitsForProvider: true });
+}
+
+/** Waits for the end of a session, and commits its costs and attempts as they occur. `drainedFor` is the pause that ended it. */
+async function followSession(
+  call: TaskCall,
+  live: LiveRun,
+  awaitsBudget: boolean,
+  provider: ProviderWait,
+): Promise<{ readonly view: RunView; readonly drainedFor: ReturnType<typeof usageLimitWait> }> {
   const ended = call.stopOnAbort(() => live.kill(), live.ended);
   let recording = Promise.resolve();
   const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
   record(async () => {
+    markSupervised(call, live.run); // a new run is still at its baseline checks
     await call.save({ ...call.state, call: call.callRecord(), verdict: null, change: undefined, awaitsBudget }, [
       { note: `working in run ${live.run} of ${call.runs.repository}` },
     ]);
@@ -184,10 +210,14 @@ async function followSession(call: TaskCall, live: LiveRun, awaitsBudget: boolea
   });
   const target = process.env['SKEIN_NOTIFY'] ?? '';
   const notifier = target === '' ? null : new Notifier(call.runs.repository, live.run, target);
+  let drainedFor: ReturnType<typeof usageLimitWait> = null;
   const unsubscribe = live.onChange((view) => {
     const limit = usageLimitWait(view, Date.now());
-    if (limit !== null && limit.until - Date.now() > LIMIT_WAIT_MS_MAX) live.drain();
-    call.progress.report(limit === null ? { is: 'working' } : { is: 'usage-limit', ...limit });
+    const waitMsMax = provider.report(view, limit).is === 'usage-limit' ? LIMIT_WAIT_MS_MAX : PROVIDER_WAIT_MS_MAX;
+    if (limit !== null && limit.until - Date.now() > waitMsMax) {
+      drainedFor = limit;
+      live.drain();
+    }
     notifier?.update(view);
     record(() => call.recordProgress(view, view.run.spent));
   });
@@ -205,5 +235,5 @@ async function followSession(call: TaskCall, live: LiveRun, awaitsBudget: boolea
     call.state,
     lines.map((note) => ({ note })),
   );
-  return view;
+  return { view, drainedFor };
 }

@@ -9,6 +9,7 @@ import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
 import { checkUserIdentity } from '../../features/run/workspace/io/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
+import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';
@@ -293,7 +294,8 @@ export async function withinDailyBudget(
   const amount = limits.costMax === null ? null : Math.max(0, limits.costMax - spent);
   const cheapestAttempt = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
   const share = await reserveDailyBudget({ path: site.places.money, runs }, { run, amount, least: cheapestAttempt }, dailyMax);
-  return share.ok ? { ok: true, value: { ...limits, costMax: spent + share.value } } : share;
+  if (share.ok) return { ok: true, value: { ...limits, costMax: spent + share.value } };
+  return { ok: false, problem: { ...share.problem, details: [...share.problem.details, ...notionalPriceNotes(spec)] } };
 }
 
 /** Applies the limits that a resume overrides. A null in `changed` keeps the previous value. */

@@ -49,8 +49,11 @@ export function statusText(status: Status, state: TicketState, branch: string): 
         '',
         'Describe the work in a comment. The agent sees only what named people write.',
       );
-    case 'working':
-      return text(progressText(round?.progress), round?.cause === undefined ? '' : `started by ${round.cause}`);
+    case 'working': {
+      const { progress, cause } = round ?? {};
+      const advice = progress !== undefined && 'detail' in progress ? progress.detail : '';
+      return text(progressText(progress), paragraphs(cause === undefined ? '' : `started by ${cause}`, advice));
+    }
     case 'needs-input':
       return text('the agent waits for a reply', lastReply(state)!.text, 'Answer in a comment.');
     case 'held': {
@@ -114,6 +117,8 @@ function progressText(progress: Round['progress']): string {
       return 'waiting for a free agent';
     case 'budget':
       return 'waiting for the daily budget, which is spent or reserved by other tickets';
+    case 'provider':
+      return `waiting for the provider of ${progress.agent}, which ${progress.cause}`;
     case 'usage-limit':
       return `waiting for the usage limit of ${progress.agent}, which resets at ${new Date(progress.until).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
     default:

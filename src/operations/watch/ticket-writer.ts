@@ -40,7 +40,8 @@ export class TicketWriter {
     const isUntouched = status.state === 'ignored' && state.task === null && status.by !== '';
     const posts: Post[] = isUntouched ? [] : [{ ...ON_TICKET, key: 'status', markdown: comment }];
     if (text.next !== '') posts.push({ ...requestPlace(state, status), key, markdown: requestComment(text) });
-    let { detail } = text;
+    // A provider's failure is logged with its remedy once, and not for each ticket.
+    let detail = status.state === 'working' && state.round?.progress?.is === 'provider' ? '' : text.detail;
     for (const post of posts) {
       const error = await this.post(state, post);
       if (error !== null) detail = `${text.detail}\nThe ticket could not be updated: ${error.message}`.trim();

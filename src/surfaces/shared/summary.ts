@@ -13,6 +13,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import type { RunCost } from '../../features/run/index.ts';
+import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
 import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
@@ -225,7 +226,7 @@ function costLimitText(run: work.RunRecord): string {
     costMax === null
       ? ''
       : `; continue with skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes`;
-  return `${withDetail(run, 'stopped by the cost limit')}${more}`;
+  return [withDetail(run, 'stopped by the cost limit'), ...notionalPriceNotes(run.spec)].join('; ') + more;
 }
 
 /**

@@ -16,5 +16,5 @@ export function usageLimitDocument({ agent, until, isResetKnown, message }: work
 /** For example, "claude is paused until 2027-01-05 15:00:00 UTC, when its usage limit resets". */
 export function usageLimitText({ agent, until, isResetKnown }: UsageLimitDocument): string {
   const time = `${until.slice(0, 10)} ${until.slice(11, 19)} UTC`;
-  return `${agent} is paused until ${time}, ${isResetKnown ? 'when its usage limit resets' : 'the next try after its usage limit'}`;
+  return `${agent} is paused until ${time}, ${isResetKnown ? 'when its usage limit resets' : 'the next try after its provider refused it'}`;
 }

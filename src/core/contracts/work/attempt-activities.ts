@@ -115,7 +115,7 @@ export interface AgentUsage {
 /** The model provider refused the agent's request, which is not a failure of the attempt. */
 export interface ProviderRefusal {
   /**
-   * `rate-limit`: retry soon (429, overloaded). `usage-limit`: an allowance that resets is used up, such as that of a
+   * `rate-limit`: retry soon (429, 5xx). `usage-limit`: an allowance that resets is used up, such as that of a
    * subscription. `quota`: the credit is used up, and waiting does not help. `login`: credentials are missing or invalid.
    */
   readonly kind: 'rate-limit' | 'usage-limit' | 'quota' | 'login';
@@ -124,6 +124,8 @@ export interface ProviderRefusal {
   readonly retryAfterMs?: number;
   /** When a usage limit resets, if the provider said so. */
   readonly resetsAt?: number;
+  /** Set if the run waits for every failure of a provider: the agent is paused until this time, whatever the `kind`. */
+  readonly pausedUntil?: number;
 }
 
 export interface AgentResult {

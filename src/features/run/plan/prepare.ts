@@ -27,6 +27,7 @@ import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
+import { notionalPriceNotes } from '../agents/io/notional-prices.ts';
 import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
@@ -264,6 +265,7 @@ export async function prepare(
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
+    ...notionalPriceNotes(spec),
     ...hiddenLoginNotes(spec, process.env),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,

@@ -58,9 +58,11 @@ export function currentUsageLimit({ usageLimits }: work.RunRecord, agent: string
 export function nextUsageLimit(
   run: work.RunRecord,
   agent: string,
-  { message, resetsAt }: work.ProviderRefusal,
+  { message, resetsAt, pausedUntil }: work.ProviderRefusal,
   now: Millis,
 ): work.UsageLimit | null {
+  // The backoff of a pause that several runs share is not this run's to count.
+  if (pausedUntil !== undefined) return { agent, until: Math.max(pausedUntil, now + 1), isResetKnown: false, pauses: 1, message };
   const current = currentUsageLimit(run, agent, now);
   // Concurrent attempts hit the same limit, so they count as one pause.
   if (current !== undefined)

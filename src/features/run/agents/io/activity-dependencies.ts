@@ -2,6 +2,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/control/server.ts';
 import type { MeteredAttempt } from './meter.ts';
+import type { ProviderPauses } from './provider-pauses.ts';
 
 export interface LoopDetector {
   /** Consumes one line of agent output. Returns true if the agent is repeating itself and should be stopped. */
@@ -33,6 +34,8 @@ export interface AgentActivityDependencies {
   readonly shared?: (run: string) => string;
   /** The directory in which the repository's runs share the usage limits that they have met. */
   readonly knownLimits?: string;
+  /** Returns the shared pauses, or null unless the run waits for every failure of a provider. */
+  readonly pauses?: (run: string) => ProviderPauses | null;
   readonly loop: () => LoopDetector;
   /** Overrides the full prompt. The default asks the agent to do the task and leave its change in the files. */
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;

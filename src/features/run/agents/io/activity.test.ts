@@ -504,7 +504,7 @@ describe('why an agent ended', () => {
     ['a rejected limit after the error', [failed(429), limit()], 1, 'usage-limit', resetsAt * 1000],
     ['a warning', [limit({ status: 'allowed_warning' }), failed(429)], 1, 'rate-limit', undefined],
     ['extra usage', [limit({ isUsingOverage: true }), failed(429)], 1, 'rate-limit', undefined],
-    ['another error', [limit(), failed(500)], 1, undefined, undefined],
+    ['another error', [limit(), failed(500)], 1, 'rate-limit', undefined],
     ['an answer about limits', [limit(), talk], 0, undefined, undefined],
     ['an answer about limits and a crash', [talk], 1, undefined, undefined],
   ])('claude, with %s', async (_name, events, exitCode, kind, reset) => {
@@ -580,6 +580,21 @@ describe('why an agent ended', () => {
       printing([{ type: 'result', is_error: true, api_error_status: 401, result: 'No credentials' }], 'exit 1'),
     );
     expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain('--sandbox-read ~/.aws');
+  });
+
+  test.each([
+    ['Refresh your AWS credentials', '--sandbox-read ~/.aws)'],
+    ['No credentials', '--sandbox-read ~/.aws or ~/.config/gcloud or ~/.azure)'],
+  ])('the hint is also given if the settings of Claude Code select the cloud: %s', async (text, hint) => {
+    const error = { type: 'assistant', error: 'cloud_credential_error', message: { content: [{ type: 'text', text }] } };
+    await program('claude', printing([error, { type: 'result', is_error: true, result: text }], 'exit 1'));
+    expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain(hint);
+  });
+
+  test('copilot without a login is told to use a token where the sandbox hides the credential store', async () => {
+    await program('copilot', `echo 'Error: No authentication information found.' >&2; exit 1`);
+    const { provider } = await run(agentFor('copilot'), { sandbox: 'full' });
+    expect(provider.message.includes('set COPILOT_GITHUB_TOKEN')).toBe(process.platform === 'linux');
   });
 
   test('a cancelled attempt has reported all that it used before the activity ends', async () => {

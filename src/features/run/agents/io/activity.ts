@@ -16,7 +16,7 @@ import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../../workspace/io/repository/remove-tree.ts';
 import { messageTail } from '../../../../core/protocol/questions.ts';
-import { selectedCloud } from './agent-variables.ts';
+import { cloudFolders, selectedCloud } from './agent-variables.ts';
 import { withoutBlocks } from './decision-record.ts';
 import { failureLine } from './failure-line.ts';
 import { knownReset, shareReset } from './known-limits.ts';
@@ -24,7 +24,8 @@ import { prepareLaunch } from './launch.ts';
 import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
 import { type Preset, presetForAgent } from './presets/preset-table.ts';
-import { type AgentError, oneLine, classifyProviderError } from './provider-errors.ts';
+import { type AgentError, oneLine, classifyProviderError, classifyUnreachable } from './provider-errors.ts';
+import { nextPause } from './provider-pauses.ts';
 import { ownTemporaryDirectory } from '../../../../runtime/embedded/temporary-files.ts';
 import { shortTemp } from './short-temp.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
@@ -57,7 +58,7 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
       const result =
         payload.agent.kind === 'recorded'
           ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
-          : await runAgent(payload, io, dependencies, scratch, temp, memory);
+          : await withSharedPause(payload, dependencies, (given) => runAgent(payload, io, given, scratch, temp, memory));
       return { ...result, touched: listRepositoryChanges === null ? [] : await listRepositoryChanges() };
     } finally {
       await memory.close();
@@ -68,6 +69,42 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
 }
 
 type AgentOutcome = Omit<work.AgentResult, 'touched'>;
+
+/** In a run that waits for its provider, starts no agent that is paused, and begins or ends the pause by the outcome of `start`. */
+async function withSharedPause(
+  { run, agent }: work.AgentPayload,
+  dependencies: AgentActivityDependencies,
+  start: (dependencies: AgentActivityDependencies) => Promise<AgentOutcome>,
+): Promise<AgentOutcome> {
+  const pauses = dependencies.pauses?.(run) ?? null;
+  if (pauses === null) return start(dependencies);
+  const before = pauses.read(agent);
+  if (before !== null && Date.now() < before.until)
+    return notStarted({ kind: before.kind, message: before.message, pausedUntil: before.until });
+  // Only an attempt that started after the failure shows that it is over. The other runs need not wait for its end.
+  let isProbe = before !== null;
+  const endPause = (): void => {
+    if (isProbe) pauses.end(agent);
+    isProbe = false;
+  };
+  const outcome = await start({
+    ...dependencies,
+    onUsage: async (payload, usage) => {
+      if ((usage.tokens ?? 0) > 0) endPause();
+      await dependencies.onUsage?.(payload, usage);
+    },
+  });
+  const { provider, ended } = outcome;
+  // A limit with a known reset needs no probes.
+  if (provider === undefined || (provider.resetsAt ?? 0) > Date.now()) {
+    if (ended !== 'signal') endPause();
+    return outcome;
+  }
+  const message = dependencies.mask?.(provider.message) ?? provider.message;
+  const pause = nextPause(pauses.read(agent) ?? before, { ...provider, message }, run, Date.now());
+  pauses.write(agent, pause);
+  return { ...outcome, provider: { ...provider, pausedUntil: pause.until } };
+}
 
 /**
  * Runs the agent program and builds its result. If the program cannot resume its earlier conversation (`session`) because that no
@@ -89,7 +126,8 @@ async function runAgent(
   const firstLaunch = launch(session !== null);
   const { knownLimits } = dependencies;
   const resetsAt = knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
-  if (resetsAt !== null) return refusedByKnownLimit(resetsAt);
+  if (resetsAt !== null)
+    return notStarted({ kind: 'usage-limit', message: 'an earlier attempt with this account was refused', resetsAt });
   let outcome = await runMonitored(firstLaunch, payload, io, dependencies);
   if (session !== null && preset !== undefined && sessionIsGone(outcome, preset))
     outcome = await runMonitored(launch(false), payload, io, dependencies);
@@ -102,7 +140,9 @@ async function runAgent(
   }
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
   const error = result.ended === 'exit' ? findAgentError(agent, outcome) : null;
-  const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, firstLaunch.env);
+  // Where a person is watching, an unreachable endpoint is more likely a wrong address, which should fail soon.
+  const unreachable = error !== null && dependencies.pauses?.(payload.run) != null ? classifyUnreachable(error) : null;
+  const provider = error === null ? null : (classifyWithRemedy(error, payload, firstLaunch.env) ?? unreachable);
   if (knownLimits !== undefined && provider?.resetsAt !== undefined)
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
   // A command's output is its message.
@@ -134,10 +174,9 @@ async function runAgent(
 }
 
 /** The result for a program that is not started, because the provider would refuse it. */
-function refusedByKnownLimit(resetsAt: number): AgentOutcome {
-  const message = 'an earlier attempt with this account was refused';
+function notStarted(provider: work.ProviderRefusal): AgentOutcome {
   const unused = { durationMs: 0, cost: 0, tokens: null, session: null, output: null };
-  return { ...unused, exitCode: null, ended: 'exit', tail: message, provider: { kind: 'usage-limit', message, resetsAt } };
+  return { ...unused, exitCode: null, ended: 'exit', tail: provider.message, provider };
 }
 
 const GEMINI_EXIT_LOGIN = 41;
@@ -159,7 +198,7 @@ function findAgentError(
     return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
   // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
   if (format === 'gemini-json' && error !== null)
-    return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
+    return { ...error, status: [400, 401, 403, 429, 500, 502, 503, 504].find((status) => status % 256 === exitCode) ?? null };
   const errorLine = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
   const line = errorLine ?? failureLine(lines.join('\n'));
   const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
@@ -176,27 +215,35 @@ function stateHint(message: string, { agent, sandbox }: work.AgentPayload): stri
   return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
 }
 
-/**
- * Appends a suggested fix if the model provider's `refusal` is a login error. A login that works outside Skein can fail inside it
- * for two reasons: an environment variable is not passed on, or the sandbox hides the folder with the cloud provider's
- * credentials.
- */
-function withRemedy(
-  refusal: work.ProviderRefusal | null,
-  { agent, sandbox }: work.AgentPayload,
+/** Classifies the error, and appends a suggested fix if it is a login error. */
+function classifyWithRemedy(
+  error: AgentError,
+  payload: work.AgentPayload,
   env: Readonly<Record<string, string>>,
 ): work.ProviderRefusal | null {
+  const refusal = classifyProviderError(error);
   if (refusal?.kind !== 'login') return refusal;
+  const remedy = loginRemedy(error, payload, env);
+  return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 280)} (${remedy})`) };
+}
+
+/** A login that works outside Skein fails inside it if a variable is not passed on, or if the sandbox hides the credentials. */
+function loginRemedy(
+  { message, isCloudLogin }: AgentError,
+  { agent, sandbox }: work.AgentPayload,
+  env: Readonly<Record<string, string>>,
+): string | null {
+  const variable = /Missing environment variable: `(\w+)`/.exec(message)?.[1];
+  if (variable !== undefined && !agent.passEnv.includes(variable)) return `pass it with --pass-env ${variable}`;
   const preset = presetForAgent(agent);
-  const folder = preset === undefined || sandbox !== 'full' ? null : (selectedCloud(preset, env)?.folder ?? null);
-  const variable = /Missing environment variable: `(\w+)`/.exec(refusal.message)?.[1];
-  const remedy =
-    variable !== undefined && !agent.passEnv.includes(variable)
-      ? `pass it with --pass-env ${variable}`
-      : folder === null
-        ? null
-        : `the sandbox hides ${folder} without --sandbox-read ${folder}`;
-  return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 300)} (${remedy})`) };
+  if (preset === undefined || sandbox !== 'full') return null;
+  if (preset.name === 'copilot' && process.platform === 'linux' && preset.keys.every((key) => (env[key] ?? '') === ''))
+    return 'the sandbox hides the credential store that `copilot login` uses: set COPILOT_GITHUB_TOKEN';
+  const cloud = selectedCloud(preset, env);
+  // The program's own settings can select a cloud too.
+  const folders = cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();
+  if (folders.length === 0) return null;
+  return `the sandbox hides ${folders.length === 1 ? folders[0] : 'cloud credentials'} without --sandbox-read ${folders.join(' or ')}`;
 }
 
 /**

@@ -47,6 +47,13 @@ export function selectedCloud(preset: Preset, env: Env): { readonly selectedBy: 
   return { selectedBy, folder: hasKey ? null : cloud.folder };
 }
 
+/** Returns the credentials folder of the cloud that an error message names, or those of all clouds if it names none. */
+export function cloudFolders(message: string): string[] {
+  const all = Object.entries(CLOUDS);
+  const named = all.filter(([name]) => message.toLowerCase().includes(name));
+  return (named.length === 0 ? all : named).map(([, { folder }]) => folder);
+}
+
 export function hasProxy(env: Env): boolean {
   return Object.keys(env).some((name) => /^https?_proxy$/i.test(name) && env[name] !== '');
 }

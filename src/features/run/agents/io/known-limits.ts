@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Launch } from './launch.ts';
+import { PAUSES_FOLDER } from './provider-pauses.ts';
 
 /** After this time the provider is asked again, because a limit can also end early, for example when a plan is upgraded. */
 const TRUSTED_MS = 10 * 60_000;
@@ -26,7 +27,7 @@ export async function shareReset(directory: string, launch: Launch, resetsAt: nu
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     await writeFile(join(directory, entry), String(resetsAt));
-    const paths = (await readdir(directory)).map((name) => join(directory, name));
+    const paths = (await readdir(directory)).filter((name) => name !== PAUSES_FOLDER).map((name) => join(directory, name));
     await Promise.all(paths.map(async (path) => (await isTrusted(path, now)) || rm(path, { force: true })));
   } catch {
     // See above.

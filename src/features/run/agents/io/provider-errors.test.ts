@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { classifyProviderError } from './provider-errors.ts';
+import { classifyProviderError, classifyUnreachable } from './provider-errors.ts';
 
 test.each([
   ['You exceeded your current quota, please check your plan and billing details.', 429, 'quota', undefined],
@@ -27,10 +27,23 @@ test.each([
   ['Blocked by the content filter', 403, undefined, undefined],
   ['Invalid input: "add a rate limit for unauthorized users"', 400, undefined, undefined],
   ['unexpected status 404 Not Found: no model called rate-limit', null, undefined, undefined],
-  ['Internal server error', 500, undefined, undefined],
+  ['Internal server error', 500, 'rate-limit', undefined],
+  ['unexpected status 502 Bad Gateway', null, 'rate-limit', undefined],
+  ['Internal error: API Error: 504 upstream', null, 'rate-limit', undefined],
 ])('"%s" with status %s is %s', (message, status, kind, retryAfterMs) => {
   const refusal = classifyProviderError({ message, status });
   expect([refusal?.kind, refusal?.retryAfterMs]).toEqual([kind, retryAfterMs]);
+});
+
+test.each([
+  [{ message: 'API Error: Unable to connect to API (ECONNREFUSED)' }, true],
+  [{ message: 'stream disconnected before completion: error sending request for url' }, true],
+  [{ message: 'the endpoint cannot be reached', isOwn: true, isUnreachable: true }, true],
+  [{ message: 'Invalid input: "handle ECONNREFUSED"', status: 400 }, false],
+  [{ message: 'fetch failed', isOwn: true }, false],
+  [{ message: 'Prompt is too long' }, false],
+])('%j means an unreachable provider: %s', (error, expected) => {
+  expect(classifyUnreachable(error) !== null).toBe(expected);
 });
 
 test('a long message becomes one line of 400 characters that shows the cut', () => {

@@ -20,6 +20,10 @@ export interface AgentError {
    * a refusal.
    */
   readonly isOwn?: boolean;
+  /** Set if the program reported that the provider did not respond. */
+  readonly isUnreachable?: true;
+  /** Set if the program could not load the credentials of a cloud, such as AWS. */
+  readonly isCloudLogin?: true;
 }
 
 const MESSAGE_MAX = 400;
@@ -46,6 +50,9 @@ const USAGE_LIMIT =
  */
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
+/** How the programs and their HTTP clients report a request without a response. */
+const UNREACHABLE =
+  /\b(?:ECONN(?:REFUSED|RESET)|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)UNREACH)\b|connection ?(?:error|refused|failed)|(?:unable to|cannot|could not) connect|fetch failed|error sending request|request timed out/i;
 
 export function classifyProviderError(error: AgentError, now: number = Date.now()): work.ProviderRefusal | null {
   if (error.isOwn === true) return null;
@@ -60,6 +67,12 @@ export function classifyProviderError(error: AgentError, now: number = Date.now(
     ...(retryAfterMs === null || retryAfterMs > RESET_MS_MAX ? {} : { retryAfterMs: Math.ceil(retryAfterMs) }),
     ...(kind === 'usage-limit' && resetsAt <= now + RESET_MS_MAX ? { resetsAt: Math.ceil(resetsAt) } : {}),
   };
+}
+
+/** Classifies a provider that did not respond as overloaded. Returns null for any other error. */
+export function classifyUnreachable({ message, status, isOwn, isUnreachable }: AgentError): work.ProviderRefusal | null {
+  const hasNoResponse = isOwn !== true && (status ?? parseStatus(message)) === null && UNREACHABLE.test(message);
+  return isUnreachable === true || hasNoResponse ? { kind: 'rate-limit', message: oneLine(message) } : null;
 }
 
 export function oneLine(message: string): string {
@@ -77,8 +90,8 @@ function refusalKind(
   if (kind !== null && kind !== 'rate-limit') return kind;
   if (status === 401 || BAD_KEY.test(message)) return 'login';
   if (status === 402 || NO_CREDIT.test(message)) return 'quota';
-  const isLimited = kind === 'rate-limit' || status === 429 || status === 503 || status === 529;
-  // The text is examined only after a rate limit, a 403 or an error without a status.
+  const isLimited = kind === 'rate-limit' || status === 429 || (status ?? 0) >= 500;
+  // The text is examined only after a rate limit, a server error, a 403 or an error without a status.
   if (!isLimited && status !== null && status !== 403) return null;
   if (OUT_OF_MONEY.test(message)) return namesReset ? 'usage-limit' : 'quota';
   if (USAGE_LIMIT.test(message)) return 'usage-limit';
@@ -90,6 +103,6 @@ function refusalKind(
 
 /** Extracts an HTTP status from text such as "unexpected status 401", "last status: 429" or the provider's JSON body. */
 function parseStatus(message: string): number | null {
-  const found = /\b(?:status|code)"?:? ?([45]\d\d)\b/i.exec(message);
+  const found = /\b(?:status|code|API Error)"?:? ?([45]\d\d)\b/i.exec(message);
   return found !== null ? Number(found[1]) : message.includes('"invalid_request_error"') ? 400 : null;
 }

@@ -150,8 +150,8 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
       state.error = null;
       recordMessage(state, event.result);
     } else if (state.error !== null || status !== null) {
-      const { kind = null, resetsAt = null } = state.error ?? {};
-      recordError(state, event.result ?? state.error?.message, { status, kind, ...(resetsAt === null ? {} : { resetsAt }) });
+      const { message, ...details } = state.error ?? {};
+      recordError(state, event.result ?? message, { kind: null, ...details, status });
     } else
       recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), {
         isOwn: true,
@@ -170,7 +170,11 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     recordModel(state, message.model);
     state.error = null;
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
-    else recordError(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
+    else
+      recordError(state, object(content[0])?.text ?? event.error, {
+        kind: CLAUDE_REFUSALS.get(event.error) ?? null,
+        ...(event.error === 'cloud_credential_error' && { isCloudLogin: true }),
+      });
   };
   let resetsAt: number | null = null;
   return (line) => {
@@ -345,6 +349,8 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
   ['PermissionDeniedError', 403],
   ['BadRequestError', 400],
   ['RateLimitError', 429],
+  ['InternalServerError', 500],
+  ['BadGatewayError', 502],
   ['ServiceUnavailableError', 503],
 ]);
 
@@ -382,11 +388,13 @@ function aider(state: MutableUsage): (line: string) => void {
  * null if any response lacked a usage report.
  */
 function skeinLines(state: MutableUsage): (line: string) => void {
+  let knownCost: number | null = null;
   return (line) => {
     const event = parse(line);
     if (event?.type === 'usage') {
       state.tokens = sum(event.tokens);
       state.cost = sum(event.costMicros);
+      knownCost = state.cost ?? knownCost;
       if (event.cachedTokens !== undefined) state.cachedTokens = sum(event.cachedTokens) ?? 0;
     }
     if (event?.type === 'session') state.session = text(event.session) ?? state.session;
@@ -395,7 +403,10 @@ function skeinLines(state: MutableUsage): (line: string) => void {
       state.saidDone = event.ok === true;
       const kind = (['login', 'quota', 'rate-limit'] as const).find((each) => each === object(event.provider)?.kind) ?? null;
       const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
-      if (!state.saidDone) recordError(state, event.why, details);
+      if (!state.saidDone)
+        recordError(state, event.why, event.isUnreachable === true ? { ...details, isUnreachable: true } : details);
+      // An outage that cuts off a response makes the totals unknown. The responses before it must still be charged.
+      if (event.isUnreachable === true || (details.status ?? 0) >= 500) state.estimate = knownCost;
     }
   };
 }

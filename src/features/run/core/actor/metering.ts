@@ -82,11 +82,12 @@ export class Metering {
   }
 
   /**
-   * Handles a refusal by the model provider. A rate limit or a usage limit is waited out, and anything else stops the run.
-   * Returns the status text for the task.
+   * Handles a refusal by the model provider. A rate limit, a usage limit or a shared pause is waited out, and anything else
+   * stops the run. Returns the status text for the task.
    */
   providerRefused(agent: string, refusal: work.ProviderRefusal): string {
-    const { kind, message, retryAfterMs } = refusal;
+    const { kind, message, retryAfterMs, pausedUntil } = refusal;
+    if (pausedUntil !== undefined && this.#pause(agent, refusal)) return `agent ${agent} waits for its provider: ${message}`;
     const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
@@ -106,10 +107,10 @@ export class Metering {
     if (usageLimits !== undefined && usageLimits.length !== run.usageLimits?.length) this.#state.putRun({ ...run, usageLimits });
   }
 
-  /** Pauses the agent for a usage limit. Returns false if the run does not wait for it. */
+  /** Pauses the agent. Returns false if the run does not wait. */
   #pause(agent: string, refusal: work.ProviderRefusal): boolean {
     const { active: run, now } = this.#state;
-    if (run.spec.waitForUsageLimit === false) return false;
+    if (refusal.kind === 'usage-limit' && run.spec.waitForUsageLimit === false) return false;
     const limit = nextUsageLimit(run, agent, refusal, now);
     const others = (run.usageLimits ?? []).filter((other) => other.agent !== agent);
     this.#state.putRun({ ...run, usageLimits: limit === null ? others : [...others, limit] });

@@ -43,7 +43,7 @@ export type ModelAgentEvent =
  * Details of a failure. If the endpoint rejected the request, `status` is the HTTP status. Otherwise `isOwn` is set: this program
  * wrote the message. Such a message may quote the model, so it must not be classified as a provider's error.
  */
-type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
+type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn' | 'isUnreachable'>;
 
 export interface ConversationIo {
   /** Sends one request to the model. */
@@ -140,7 +140,7 @@ export async function runConversation(
       return finishWith(false, `the task does not fit the model's context window: ${answer.what}`);
     if (!answer.ok && answer.status !== undefined)
       return finishWith(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
-    if (!answer.ok) return finishWith(false, answer.what);
+    if (!answer.ok) return finishWith(false, answer.what, { isOwn: true, ...(!answer.begun && { isUnreachable: true }) });
     messages.push(...answer.messages);
     if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
     if (answer.finish === 'length') return finishWith(false, "the model's answer was cut off at its output limit");

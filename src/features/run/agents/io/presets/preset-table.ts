@@ -59,6 +59,11 @@ export interface Preset {
   readonly state: readonly StateFolder[];
   /** Whether the program stores its login in the macOS keychain. */
   readonly usesKeychain?: boolean;
+  /**
+   * For a program that reports list prices under a subscription too: the one of `keys` that holds a subscription's token, and a
+   * regular expression that finds such a login in its login or state file.
+   */
+  readonly subscription?: { readonly variable: string; readonly marker: string };
   /** Settings files that must be exposed because the sandbox would hide them. */
   readonly readable?: readonly string[];
   /**
