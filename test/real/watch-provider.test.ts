@@ -11,7 +11,7 @@ it.skipIf(!hasClaude)(
       'tasks.md': '- [ ] Add a note\n',
     };
     const env = { CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: '1', CLAUDE_CODE_MAX_RETRIES: '0' };
-  await using machine = await isolatedMachine({ files, homeFiles: { '.claude/settings.json': JSON.stringify({ env }) } });
+    await using machine = await isolatedMachine({ files, homeFiles: { '.claude/settings.json': JSON.stringify({ env }) } });
     const stop = new AbortController();
     const log = async () => (await machine.run(['cat', `${machine.home}/log`])).stdout;
     const logged = (text) => expect.poll(log, { timeout: 120_000, interval: 500 }).toContain(text);

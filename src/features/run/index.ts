@@ -40,7 +40,8 @@ export type {
 } from './types.ts';
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
-export { usageLimitWait } from './core/index.ts';
+export { ATTEMPTS_MAX, usageLimitWait } from './core/index.ts';
+export { notionalPriceNotes } from './plan/notional-prices.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {

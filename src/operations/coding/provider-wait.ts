@@ -11,8 +11,7 @@ import {
   type ProviderPause,
   ProviderPauses,
 } from '../../features/run/agents/io/provider-pauses.ts';
-import { ATTEMPTS_MAX } from '../../features/run/core/record-size.ts';
-import { type RunView, usageLimitWait } from '../../features/run/index.ts';
+import { ATTEMPTS_MAX, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import type { Progress } from './progress.ts';
 import type { TaskCall } from './task-call.ts';
 

@@ -8,7 +8,7 @@
  */
 import { work } from '../../core/contracts/index.ts';
 import { NonRetryableError } from '../../features/flow/index.ts';
-import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
+import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { noteCall, updateCaller } from '../../features/run/caller.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
 import { type LiveRun, type RunView, usageLimitWait } from '../../features/run/index.ts';

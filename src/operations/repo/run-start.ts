@@ -9,7 +9,7 @@ import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
 import { checkUserIdentity } from '../../features/run/workspace/io/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
-import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
+import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';

@@ -13,7 +13,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import type { RunCost } from '../../features/run/index.ts';
-import { notionalPriceNotes } from '../../features/run/agents/io/notional-prices.ts';
+import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
 import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';

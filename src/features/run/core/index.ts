@@ -21,7 +21,7 @@ export {
   verdictText,
 } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
-export { clip } from './record-size.ts';
+export { ATTEMPTS_MAX, clip } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';
 export { flagChange } from '../verdict/core/screening/screen.ts';
 export { newSuppressions } from '../verdict/core/scanner-results.ts';

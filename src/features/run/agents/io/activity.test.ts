@@ -593,7 +593,7 @@ describe('why an agent ended', () => {
 
   test('copilot without a login is told to use a token where the sandbox hides the credential store', async () => {
     await program('copilot', `echo 'Error: No authentication information found.' >&2; exit 1`);
-    const { provider } = await run(agentFor('copilot'), { sandbox: 'full' });
+    const { provider } = await run({ ...agentFor('copilot'), passEnv: [] }, { sandbox: 'full' });
     expect(provider.message.includes('set COPILOT_GITHUB_TOKEN')).toBe(process.platform === 'linux');
   });
 

@@ -2,7 +2,7 @@
 export type { Briefing, AskMemory } from './activity-dependencies.ts';
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments } from './attachments.ts';
 export { type AgentActivityDependencies, agentActivity } from './activity.ts';
-export { settingNames } from './agent-variables.ts';
+export { settingNames, selectedCloud } from './agent-variables.ts';
 export { taskText } from './command.ts';
 export { ConcurrentRuns } from './concurrent-runs.ts';
 export { lineSplitter } from './lines.ts';
@@ -22,7 +22,7 @@ export {
 } from './model/model-config.ts';
 export { askModelOnce } from './model/single-turn.ts';
 export { plannedAgentCommand, plannedPresetCommand } from './presets/planned-command.ts';
-export { presetForAgent, PRESETS } from './presets/preset-table.ts';
+export { presetForAgent, PRESETS, type Preset } from './presets/preset-table.ts';
 export { agentsOnPath, findOnPath, detectLogin, resolveAgent, unusableProgramNotes } from './presets/resolve-agent.ts';
 export { changeLines, decisionLines, quotedPath, resultLines } from './results-text.ts';
 export { placeholderNotes } from './shell-line.ts';
@@ -37,3 +37,5 @@ export { recentReader, TranscriptReader } from './transcript/reader.ts';
 export { rebuildTranscript } from './transcript/rebuild.ts';
 export { withTranscript } from './transcript/recorder.ts';
 export { REPRODUCTION_MANIFEST } from './reproduction-prompt.ts';
+export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from './provider-pauses.ts';
+export { resolveStatePath } from './state-folders.ts';

@@ -1,10 +1,10 @@
 /** Recognises agents that report API list prices although a subscription pays for their work. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { work } from '../../../../core/contracts/index.ts';
-import { selectedCloud } from './agent-variables.ts';
-import { type Preset, presetForAgent } from './presets/preset-table.ts';
-import { resolveStatePath } from './state-folders.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { selectedCloud } from '../agents/io/agent-variables.ts';
+import { type Preset, presetForAgent } from '../agents/io/presets/preset-table.ts';
+import { resolveStatePath } from '../agents/io/state-folders.ts';
 
 type Agent = Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>;
 type Env = Readonly<Record<string, string | undefined>>;
