@@ -52,6 +52,8 @@ export interface WatchOptions extends Pick<
   readonly intervalMs?: number | (() => number);
   /** Called when a ticket's status has changed. */
   readonly onStatus?: (status: TicketStatus) => void;
+  /** Called once when an agent is paused because its provider fails, with the cause and the remedy. */
+  readonly onWarning?: (message: string) => void;
 }
 
 export const WATCH_DEFAULTS = { rounds: 5, maxCostUsd: 5, dailyBudgetUsd: 20, intervalMs: 30_000 } as const;
@@ -74,6 +76,7 @@ const RULES = {
   dailyBudgetUsd: is.number(0, 1_000_000),
   intervalMs: (value: unknown, name: string) => (typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name)),
   onStatus: is.function,
+  onWarning: is.function,
   // The remaining options are validated by `codingAgent` and `fleet`.
   name: is.anything,
   repository: is.anything,
@@ -91,7 +94,7 @@ const RULES = {
 /** Implements the public `watchFleet`, which `src/coding-agents.ts` documents. */
 export function watchFleet(options: WatchOptions): FleetDefinition {
   checkOptions<WatchOptions>('watchFleet', options, RULES);
-  const { name = 'watch', tickets, forge, people, merge = false, comments = 'addressed', onStatus, ...rest } = options;
+  const { name = 'watch', tickets, forge, people, merge = false, comments = 'addressed', onStatus, onWarning, ...rest } = options;
   const { rounds = WATCH_DEFAULTS.rounds, maxCostUsd = WATCH_DEFAULTS.maxCostUsd, ...others } = rest;
   const { dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd, intervalMs = WATCH_DEFAULTS.intervalMs, ...coding } = others;
   if (merge !== false && forge === undefined) throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
@@ -112,8 +115,10 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
       return (await upload)?.bytes ?? null;
     },
     supervisor: supervisor(() => service),
-    onProgress: async ({ progressKey: [ticket, round] = [] }, progress) =>
-      round !== undefined && (await opening).send(Progressed, { ticket: ticket!, round, progress }),
+    onProgress: async ({ progressKey: [ticket, round] = [] }, progress, warning) => {
+      if (round !== undefined) await (await opening).send(Progressed, { ticket: ticket!, round, progress });
+      if (warning !== undefined) onWarning?.(warning);
+    },
   });
   const service: Service = {
     tracker: tickets,

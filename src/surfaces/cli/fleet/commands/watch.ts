@@ -4,6 +4,7 @@
  */
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
+import { notionalPriceNotes } from '../../../../features/run/plan/notional-prices.ts';
 import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
 import { removeTokens, openWatchSources } from '../../../../operations/watch/sources.ts';
 import { WATCH_DEFAULTS, watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
@@ -77,7 +78,7 @@ async function createWatchFleet(
     );
 
   const prefix = repositoryCount > 1 ? `${basename(repository)}: ` : '';
-  for (const warning of warnings) log({ kind: 'warning', detail: prefix + warning });
+  for (const warning of [...warnings, ...notionalPriceNotes(spec)]) log({ kind: 'warning', detail: prefix + warning });
 
   const {
     merge = false,
@@ -98,6 +99,7 @@ async function createWatchFleet(
     maxCostUsd,
     dailyBudgetUsd,
     intervalMs: withinRateLimits(Math.round(seconds * 1000), clients, repositoryCount),
+    onWarning: (warning) => log({ kind: 'warning', detail: prefix + warning }),
     onStatus: (status) => log({ kind: 'ticket', repository: basename(repository), ...status }),
   });
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
