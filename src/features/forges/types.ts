@@ -99,6 +99,15 @@ export interface CommitCheck {
   readonly url: string;
   /** True if later commits need not have a check of this name, such as one that stands for a pipeline without jobs. */
   readonly isTransient?: boolean;
+  /** True if the forge requires it for a merge. If any check is required, or in `missingChecks`, no other one blocks a merge. */
+  readonly isRequired?: boolean;
+  /**
+   * For a check that has not passed: the state of the same job on the base. Absent if it passes or does not run there.
+   * - `failed`: its newest result there is a failure.
+   * - `fixed`: it passes there now, but failed on the commit that the pull request is based on.
+   * - `pending`: neither, and it is running there.
+   */
+  readonly onBase?: 'failed' | 'fixed' | 'pending';
 }
 
 /** A pull request as its forge has it now. */
@@ -119,6 +128,10 @@ export interface ForgePullRequest {
   readonly hasConflict: boolean | null;
   /** The newest result of each check on `head`. */
   readonly checks: readonly CommitCheck[];
+  /** The names or patterns of the required checks that have not reported on `head`. */
+  readonly missingChecks?: readonly string[];
+  /** True if `merge` would rebase or fast-forward its commits, so that the branch should have no merge commits. */
+  readonly mergesByRebase?: boolean;
   /** Its conversation, reviews and line comments, oldest first. */
   readonly comments: readonly Comment[];
 }
