@@ -36,7 +36,7 @@ export const SLOW: readonly string[] = [
   'test/features/memory/{aged,configurations,for-user,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',
   'test/features/fleet/mesh/{act,cascade,handlers,join,keys,person,remote,verbs}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
-  'test/features/forges/{github,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
+  'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,change-check,check-cost,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-request-rewrites,pull-requests,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',

@@ -3,11 +3,13 @@
  * A poll (`versions`) returns a hash for each pull request that changes when it does. Gitea's list does not show every change, so
  * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
  */
-import { lastOfEachName } from './checks.ts';
+import { type BaseHistory, memoize, withBaseResults } from './base-checks.ts';
+import { lastOfEachName, markRequired, type Requirement } from './checks.ts';
 import { type Connection, describeBody } from './connection.ts';
 import { checkGiteaAccess } from './gitea-access.ts';
 import { authorAccount, GiteaApi, type GiteaText, lastReopening } from './gitea-api.ts';
 import { readPullComments, writePullComment } from './gitea-comments.ts';
+import { mergesByRebase, type MergeSettings, mergeStyle, readRequirements } from './gitea-rules.ts';
 import { giteaTickets } from './gitea-tickets.ts';
 import { downloadUpload } from './gitea-uploads.ts';
 import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts';
@@ -27,7 +29,7 @@ interface Branch {
   readonly label: string;
   readonly sha: string;
   readonly repo_id: number;
-  readonly repo: { readonly owner: { readonly login: string }; readonly default_merge_style: string } | null;
+  readonly repo: (MergeSettings & { readonly owner: { readonly login: string } }) | null;
 }
 
 interface Pull extends GiteaText {
@@ -41,6 +43,11 @@ interface Pull extends GiteaText {
   readonly merge_base: string;
   readonly head: Branch;
   readonly base: Branch;
+}
+
+/** Reads each fact about a base once. The pull requests of a poll share one. */
+interface BaseReader extends Pick<BaseHistory, 'checks' | 'parent'> {
+  readonly requirements: (branch: string) => Promise<Requirement[]>;
 }
 
 type Status = Readonly<Record<'context' | 'status' | 'description' | 'target_url', string>>;
@@ -85,7 +92,30 @@ export function openGitea(connection: Connection, server: string, repository: st
     return { name: context, state: checkState(status, description), summary: description, url };
   }
 
-  async function toPullRequest(pull: Pull): Promise<ForgePullRequest> {
+  const createBaseReader = (): BaseReader => ({
+    requirements: memoize((branch) => readRequirements(api, branch)),
+    checks: memoize(readChecks),
+    parent: memoize(async (commit) => {
+      const found = await api.find<{ parents: { sha: string }[] }>(
+        `/git/commits/${commit}?stat=false&files=false&verification=false`,
+      );
+      return found?.parents[0]?.sha ?? null;
+    }),
+  });
+  let polledBases = createBaseReader();
+
+  async function readPullChecks(
+    { state, head, base, merge_base }: Pull,
+    bases: BaseReader,
+  ): Promise<Pick<ForgePullRequest, 'checks' | 'missingChecks'>> {
+    const checks = head.sha === '' ? [] : await readChecks(head.sha);
+    if (state !== 'open' || base.sha === '') return { checks };
+    const required = markRequired(checks, await bases.requirements(base.label));
+    const history = { ...bases, head: base.sha, forkPoint: merge_base || base.sha };
+    return { ...required, checks: await withBaseResults(required.checks, history) };
+  }
+
+  async function toPullRequest(pull: Pull, bases = createBaseReader()): Promise<ForgePullRequest> {
     return {
       number: pull.number,
       url: pull.html_url,
@@ -95,7 +125,8 @@ export function openGitea(connection: Connection, server: string, repository: st
       isDraft: pull.draft,
       ...lastReopening(await api.timeline(pull.number)),
       hasConflict: hasConflict(pull),
-      checks: pull.head.sha === '' ? [] : await readChecks(pull.head.sha),
+      ...(await readPullChecks(pull, bases)),
+      ...(mergesByRebase(pull.base.repo) && { mergesByRebase: true }),
       comments: await readPullComments(api, pull.number),
     };
   }
@@ -106,10 +137,10 @@ export function openGitea(connection: Connection, server: string, repository: st
       async (listed) => {
         // Gitea postpones the conflict check of an inactive pull request until that pull request is fetched individually.
         const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
-        const content = await toPullRequest(pull);
+        const content = await toPullRequest(pull, polledBases);
         const isWaiting =
           (content.hasConflict === null && !pull.draft) ||
-          content.checks.some(({ state }) => state === 'pending') ||
+          content.checks.some(({ state, onBase }) => state === 'pending' || onBase === 'pending') ||
           connection.serverTimeMs - Date.parse(pull.updated_at) < RECENT_MS;
         return { content, isWaiting };
       },
@@ -155,6 +186,7 @@ export function openGitea(connection: Connection, server: string, repository: st
         (pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account),
       );
       if (!caches.has(prefix)) caches.set(prefix, createCache());
+      polledBases = createBaseReader();
       const versions = await caches.get(prefix)!.poll(ownPulls, connection.serverTimeMs);
       return versionsByBranch(versions.map(([pull, version]) => [pull.head.label, version]));
     },
@@ -178,11 +210,18 @@ export function openGitea(connection: Connection, server: string, repository: st
       if (pull.merged) return null;
       if (pull.state === 'closed') return 'the pull request is closed';
       if (pull.head.sha !== head) return `the head of the pull request is now ${pull.head.sha}`;
-      const fields = { Do: pull.base.repo?.default_merge_style ?? 'merge', head_commit_id: head };
+      const fields = { Do: mergeStyle(pull.base.repo), head_commit_id: head };
       const { status, json } = await api.request('POST', `/pulls/${number}/merge`, fields, [405, 409]);
-      return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeBody(json);
+      return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeRefusal(json);
     },
   };
+}
+
+/** For a conflict, Gitea sends git's output instead of a message. Its progress and hints are for someone at a terminal. */
+function describeRefusal(json: unknown): string {
+  const { StdOut = '', StdErr = '' } = (json ?? {}) as { StdOut?: string; StdErr?: string };
+  const lines = `${StdOut}\n${StdErr}`.split(/[\r\n]+/).filter((line) => !/^(?:$|hint:|Rebasing \(|Auto-merging )/.test(line));
+  return lines.join('\n') || describeBody(json);
 }
 
 /**

@@ -37,10 +37,12 @@ const STATES: Readonly<Record<string, CommitCheck['state']>> = {
 const UNREADABLE = 'Checks that the token cannot read';
 const REREAD_MS = 10 * 60_000;
 
+type Counts = readonly ({ readonly state: string; readonly count: number } | null)[];
+
 export interface CheckSummary {
   readonly optionalState?: { readonly state: string } | null;
   readonly optionalCounts?: {
-    readonly contexts: { readonly checkRunCountsByState: readonly ({ state: string; count: number } | null)[] | null };
+    readonly contexts: Readonly<Record<'checkRunCountsByState' | 'statusContextCountsByState', Counts | null>>;
   } | null;
 }
 
@@ -50,6 +52,8 @@ export interface GitHubCheck extends CommitCheck {
   /** The ids of its job and its workflow run, if it comes from GitHub Actions. */
   readonly job?: number;
   readonly run?: number;
+  /** The name of its job alone, by which a rule requires it. */
+  readonly context?: string;
 }
 
 /** A commit status or a check run. */
@@ -76,15 +80,17 @@ interface Attempt {
   readonly check_suite?: { readonly id: number } | null;
 }
 
-/** The newest check of each name, sorted by name. */
-export async function readChecks(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
+/** The newest check of each name, sorted by name. `isComplete` is false if the token may not read every kind of check. */
+export async function readChecks(api: GitHubApi, head: string): Promise<{ checks: GitHubCheck[]; isComplete: boolean }> {
   // The runs are read first, so that a job which fails meanwhile is not taken for a run that failed without one.
   const runs = await readRuns(api, head);
-  const checks = await readRollup(api, head, runs).catch((error: unknown) => {
-    if (isForbidden(error)) return readWithoutCheckRuns(api, head, runs);
+  const rollup = await readRollup(api, head, runs).catch((error: unknown) => {
+    if (isForbidden(error)) return null;
     throw error;
   });
-  return [...checks, ...describeRuns(runs, checks)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const found = rollup ?? (await readWithoutCheckRuns(api, head, runs));
+  const checks = [...found, ...describeRuns(runs, found)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return { checks, isComplete: rollup !== null };
 }
 
 /**
@@ -189,8 +195,8 @@ function describeUnreadable(summary: CheckSummary, visible: readonly CommitCheck
 }
 
 /** Jobs of different workflows may share a name. A job that a review started does not run for the next commit. */
-function identifyJob(workflow: string, job: string, event: string): Pick<CommitCheck, 'name' | 'isTransient'> {
-  return { name: `${workflow} / ${job} (${event})`, ...(event === 'pull_request_review' && { isTransient: true }) };
+function identifyJob(workflow: string, job: string, event: string): Pick<GitHubCheck, 'name' | 'context' | 'isTransient'> {
+  return { name: `${workflow} / ${job} (${event})`, context: job, ...(event === 'pull_request_review' && { isTransient: true }) };
 }
 
 function toState(result: string | null): CommitCheck['state'] {

@@ -17,6 +17,20 @@ interface Pull {
   readonly isInMergeQueue: boolean;
 }
 
+/** A rule of a ruleset. */
+export interface Rule {
+  readonly type: string;
+  readonly parameters?: {
+    readonly allowed_merge_methods?: readonly string[];
+    readonly required_status_checks?: readonly { readonly context: string }[];
+  };
+}
+
+/** The active rules for a branch, from the rulesets of the repository and of its organisation. */
+export function readRules(api: GitHubApi, branch: string): Promise<Rule[]> {
+  return api.list<Rule>(`/rules/branches/${encodeURIComponent(branch)}`, null);
+}
+
 /** Implements `Forge.merge`, with the account's default method if that is allowed, and otherwise the first allowed one. */
 export async function merge(api: GitHubApi, number: number, head: string): Promise<string | null> {
   const pull = await readPull(api, number);
@@ -56,16 +70,15 @@ export async function dequeue(api: GitHubApi, number: number): Promise<void> {
 }
 
 /** The methods that the repository's settings, the branch's protection and its rulesets all allow, the account's default first. */
-export async function allowedMethods(api: GitHubApi, base: string): Promise<string[]> {
+export async function allowedMethods(api: GitHubApi, base: string, knownRules?: readonly Rule[]): Promise<string[]> {
   type Settings = Record<(typeof METHODS)[number], boolean> & {
     viewerDefaultMergeMethod: string;
     ref: { optionalRule: { requiresLinearHistory: boolean } | null } | null;
   };
-  type Rule = { type: string; parameters?: { allowed_merge_methods?: string[] } };
   const selection = `merge: mergeCommitAllowed squash: squashMergeAllowed rebase: rebaseMergeAllowed viewerDefaultMergeMethod
     ref(qualifiedName: $ref) { optionalRule: refUpdateRule { requiresLinearHistory } }`;
   const { repository } = await api.repository<Settings>('$ref: String!', selection, { ref: `refs/heads/${base}` });
-  const rules = await api.list<Rule>(`/rules/branches/${encodeURIComponent(base)}`, null);
+  const rules = knownRules ?? (await readRules(api, base));
   const isLinear =
     repository.ref?.optionalRule?.requiresLinearHistory === true || rules.some(({ type }) => type === 'required_linear_history');
   const preferred = repository.viewerDefaultMergeMethod.toLowerCase();

@@ -5,7 +5,8 @@
 import type { Connection } from './connection.ts';
 import { checkAccess } from './github-access.ts';
 import { ACTOR, type Actor, actorAccount, GitHubApi, type OctokitPackage } from './github-api.ts';
-import { CHECK_SUMMARY, type CheckSummary, readChecks, rereadPeriod } from './github-checks.ts';
+import { BASE_FIELDS, type BasedPull, readMergeConditions, withBaseVersions } from './github-base.ts';
+import { CHECK_SUMMARY, readChecks, rereadPeriod } from './github-checks.ts';
 import { dequeue, enqueue, merge } from './github-merge.ts';
 import { DISCUSSION, type Discussion, readComments, writeComment } from './github-reviews.ts';
 import { RunPoller } from './github-runs.ts';
@@ -26,8 +27,8 @@ const LAST_REOPENING = `timelineItems(last: 1, itemTypes: [REOPENED_EVENT]) { no
 interface Pull
   extends
     Discussion,
-    CheckSummary,
-    Readonly<Record<'url' | 'title' | 'body' | 'updatedAt' | 'headRefName' | 'headRefOid' | 'baseRefName', string>>,
+    BasedPull,
+    Readonly<Record<'url' | 'title' | 'body' | 'updatedAt' | 'headRefName', string>>,
     Readonly<Record<'isCrossRepository' | 'viewerDidAuthor' | 'isDraft' | 'isMergeQueueEnabled' | 'isInMergeQueue', boolean>> {
   readonly number: number;
   readonly state: 'OPEN' | 'MERGED' | 'CLOSED';
@@ -96,11 +97,11 @@ export function openGitHub(
         ([pull]) => pull.headRefName.startsWith(prefix) && (!pull.isCrossRepository || api.isOwn(pull)),
       );
       if (!runPollers.has(prefix)) runPollers.set(prefix, new RunPoller(api, `runs ${prefix}`));
-      const versions = await runPollers.get(prefix)!.poll(ownPulls);
+      const versions = await withBaseVersions(api, `bases ${prefix}`, await runPollers.get(prefix)!.poll(ownPulls));
       return versionsByBranch(versions.map(([pull, version]) => [pull.headRefName, version]));
     },
     async read(number) {
-      const pull = await api.pull<Pull>(number, `url state ${STATE_FIELDS} ${LAST_REOPENING} ${DISCUSSION}`);
+      const pull = await api.pull<Pull>(number, `url state ${STATE_FIELDS} ${BASE_FIELDS} ${LAST_REOPENING} ${DISCUSSION}`);
       const [reopening] = pull.timelineItems.nodes;
       return {
         number,
@@ -112,12 +113,12 @@ export function openGitHub(
         ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening?.actor ?? null) }),
         ...(pull.isMergeQueueEnabled ? { mergeQueue: pull.isInMergeQueue ? 'queued' : 'required' } : {}),
         hasConflict: pull.mergeable === 'UNKNOWN' ? null : pull.mergeable === 'CONFLICTING',
-        checks: (await readChecks(api, pull.headRefOid)).map(({ checkRun: _checkRun, job: _job, run: _run, ...check }) => check),
+        ...(await readMergeConditions(api, pull)),
         comments: await readComments(api, pull),
       };
     },
     async log(head, name) {
-      const job = (await readChecks(api, head)).find((check) => check.name === name)?.job;
+      const job = (await readChecks(api, head)).checks.find((check) => check.name === name)?.job;
       return job === undefined ? null : connection.downloadLog(`${api.root}/repos/${repository}/actions/jobs/${job}/logs`);
     },
     comment: (number, key, markdown, thread) => writeComment(api, number, key, markdown, thread),

@@ -56,6 +56,15 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
       },
     ],
     [`GET ${REPO}/rules/branches/{branch}`]: ['metadata=read', (branch) => [200, page(github.rules.get(branch) ?? [])]],
+    [`GET ${REPO}/branches/{branch}`]: [
+      'contents=read',
+      (branch) => {
+        const contexts = github.protections.get(branch) ?? [];
+        if (contexts === 'hidden') return [404, { message: 'Not Found' }];
+        const level = contexts.length === 0 ? 'off' : 'non_admins';
+        return [200, { protection: { required_status_checks: { enforcement_level: level, contexts, checks: [] } } }];
+      },
+    ],
     [`POST ${REPO}/git/refs`]: ['contents=write', unused],
     [`POST ${REPO}/issues`]: ['issues=write', unused],
     [`POST ${REPO}/issues/{issue_number}/comments`]: [

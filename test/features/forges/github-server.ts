@@ -62,6 +62,8 @@ export class GitHubServer {
   };
   /** The rules of rulesets, by branch. */
   readonly rules = new Map<string, object[]>();
+  /** The checks that each branch's protection requires. */
+  readonly protections = new Map<string, string[] | 'hidden'>();
   /** The branches that require the merge queue. */
   readonly queues = new Set<string>();
   /** The objects of GraphQL by id, and the checks of each commit. */
@@ -111,6 +113,8 @@ export class GitHubServer {
       headRefName: branch,
       headRefOid: () => this.branches.get(head),
       baseRefName: base,
+      baseRefOid: this.#tip(base).oid,
+      baseRef: () => ({ target: this.#tip(pull.baseRefName) }),
       isCrossRepository: fork !== undefined,
       headRepositoryOwner: actor(fork ?? 'acme'),
       mergeable: 'MERGEABLE',
@@ -351,7 +355,10 @@ export class GitHubServer {
       mergeCommitAllowed: this.settings.methods.includes('merge'),
       squashMergeAllowed: this.settings.methods.includes('squash'),
       rebaseMergeAllowed: this.settings.methods.includes('rebase'),
-      ref: { refUpdateRule: this.settings.linearHistory === 'visible' ? { requiresLinearHistory: true } : null },
+      ref: ({ qualifiedName }) => ({
+        target: this.#tip(qualifiedName.replace('refs/heads/', '')),
+        refUpdateRule: this.settings.linearHistory === 'visible' ? { requiresLinearHistory: true } : null,
+      }),
     };
     const setQueued = (id: string, isInMergeQueue: boolean, viewer: Credential, head?: string) => {
       const pull = this.nodes.get(id);
@@ -425,6 +432,10 @@ export class GitHubServer {
     };
     this.nodes.set(rollup.id, rollup);
     return rollup;
+  }
+
+  #tip(branch: string) {
+    return this.commit(this.branches.get(branch) ?? '1'.repeat(40));
   }
 
   #open(type: string, states = ['OPEN']) {
