@@ -19,6 +19,8 @@ export interface BranchFacts {
   readonly isBehind: boolean;
   /** Whether git merges the base into `head` without a conflict. Absent if they cannot be compared. */
   readonly mergesCleanly?: boolean;
+  /** Present if `head` has merge commits that the base lacks. */
+  readonly hasMerges?: true;
   /**
    * The branches from which `head` has commits that the base lacks. That is the base itself if it was rewritten, or an earlier
    * base of the pull request.
@@ -33,6 +35,9 @@ const COMMIT = /^[0-9a-f]{40}(?:[0-9a-f]{24})?$/;
 /** The base is read last, because a merge may follow at once. */
 export async function readBranchFacts(remote: Remote, question: BranchQuestion, signal: AbortSignal): Promise<BranchFacts> {
   const head = await remote.pushed(question.branch, signal);
+  // After a rebase, another node may never have had the approved commit.
+  for (const commit of new Set(question.approved))
+    if (commit !== head && COMMIT.test(commit)) await remote.fetchCommit(commit, signal);
   const baseHead = await remote.pushed(question.base, signal);
   const forkPoint = head === null || baseHead === null ? null : await remote.mergeBase(head, baseHead);
   if (head === null || baseHead === null || forkPoint === null)
@@ -50,7 +55,16 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
       stillApproved.push(commit);
   const isBehind = forkPoint !== baseHead;
   const mergesCleanly = !isBehind || (await remote.mergedTree(head, baseHead)) !== null;
-  return { head, baseHead, isBehind, mergesCleanly, carriedFrom: [...carriedFrom], stillApproved };
+  const hasMerges = await remote.hasMerges(head, baseHead);
+  return {
+    head,
+    baseHead,
+    isBehind,
+    mergesCleanly,
+    ...(hasMerges && { hasMerges }),
+    carriedFrom: [...carriedFrom],
+    stillApproved,
+  };
 }
 
 /**

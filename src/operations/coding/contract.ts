@@ -53,6 +53,8 @@ export interface CodingRequest {
    * an `update` if the branch was rewritten meanwhile.
    */
   readonly isSupervised?: true;
+  /** @internal Pushes copies of the task's commits on their base instead of merge commits, unless people have pushed to `branch`. */
+  readonly rebase?: true;
   /** @internal For the supervisor: the number of the task's pull request. */
   readonly pullRequest?: number;
   /** @internal For the supervisor: the task was forgotten on purpose, so earlier work on its branch is not its result. */
@@ -169,6 +171,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       readsDecisions: Flag,
       progressKey: Texts,
       isSupervised: Flag,
+      rebase: Flag,
       pullRequest: Type.Optional(Type.Number()),
       startsOver: Flag,
       branch: Type.Optional(Name),

@@ -6,12 +6,13 @@ import { NonRetryableError } from '../../features/flow/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
 import type { CodingVerdict } from './contract.ts';
 import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
-import { isUnchecked, pushWork } from './push.ts';
+import { isUnchecked, pushRebased, pushWork } from './push.ts';
+import { afterRebase, findUnstoredRebase } from './rebase.ts';
 import type { Tip } from './remote.ts';
 import { awaitsItsMerge } from './sessions.ts';
 import { diffForReview, readChange } from './stored-change.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
-import { runTaskId, type Summary, summaryOf, type TaskState, totalCost } from './task-state.ts';
+import { runTaskId, type Summary, summaryOf, totalCost } from './task-state.ts';
 import { formatDollars, buildVerdict } from './verdict.ts';
 import { orFail } from './workplace.ts';
 
@@ -39,6 +40,11 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     if (call.request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
     return { currentRun, pushed };
   }
+  const rebased = await findUnstoredRebase(remote, call.state, branch, pushed);
+  if (rebased !== null) {
+    await call.save(afterRebase(call.state, branch, rebased));
+    return followRemote(call);
+  }
   if (call.state.bases === undefined && pushed !== null)
     await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
   const found = await findDiscard(
@@ -52,7 +58,8 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     },
   );
   const seen = lastSeen(call.state, branch);
-  if (found === null && pushed === seen) return { currentRun, pushed };
+  if (found === null && pushed === seen)
+    return { currentRun, pushed: currentRun === null && pushed !== null ? await rebaseWithoutRun(call, branch, pushed) : pushed };
   // People may have brought the branch up to date themselves.
   const base = pushed === null ? null : await call.base();
   const forkPoint = base === null ? null : await remote.mergeBase(pushed!, base.commit);
@@ -62,7 +69,8 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     const { bases = [] } = state;
     const inherited = seen === null ? [] : await findInheritedTips(remote, { seen, pushed, base, bases }, call.signal);
     state = { ...state, bases: [...bases, ...inherited] };
-    if (found?.isRewrite !== true) until = await findWorkToRecover(call, currentRun, pushed, [base, ...bases, ...inherited]);
+    until = await findWorkToRecover(call, currentRun, pushed, [base, ...bases, ...inherited]);
+    if (until !== null && found?.isRewrite === true && !isRebasedLater(call, until)) until = null;
   }
   const discard = until === null ? found : RECOVERY;
   if (until !== null) state = { ...state, summary: RECOVERED };
@@ -77,6 +85,19 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
   ]);
   return { currentRun: await call.findCurrentRun(), pushed };
+}
+
+/** Carries out an update that has nothing to merge, and so starts no run. Returns the newest commit of the branch. */
+async function rebaseWithoutRun(call: TaskCall, branch: string, pushed: string): Promise<string> {
+  const { rebase, update } = call.request;
+  if (rebase !== true || update !== true || call.state.verdict?.commit !== pushed) return pushed;
+  const isCurrent = await call.workplace.remote.contains(pushed, (await call.base()).commit);
+  return isCurrent ? ((await pushRebased(call, pushed, branch, pushed)) ?? pushed) : pushed;
+}
+
+/** Whether a rewritten branch has work from after the stored state. Skein has then rebased it, and the state was restored. */
+function isRebasedLater({ request, state }: TaskCall, workedAt: number): boolean {
+  return request.rebase === true && state.seen?.pushing === undefined && workedAt > (state.call?.at ?? Infinity);
 }
 
 /** The time of the task's own work on the branch that its state does not know, or null. No agent is paid to do it again. */
@@ -131,17 +152,14 @@ export async function pushAndStoreVerdict(
     commit = call.state.pushed?.commit ?? null;
     if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
   } else if (branch !== undefined && commit !== null) {
-    const save = (state: TaskState): Promise<void> => call.save(state);
-    commit = await pushWork({
-      workplace: call.workplace,
-      state: call.state,
-      save,
-      view,
-      branch,
-      pushed,
-      signal: call.signal,
-    });
+    const { rebase, update } = call.request;
+    const mayRebase = rebase === true && (outcome.state === 'landed' || (outcome.state === 'needs-input' && update === true));
+    // A rebase gives up the run, so after a crash only the state describes the work.
+    if (mayRebase && call.state.verdict?.version !== version)
+      await call.save({ ...call.state, summary: summaryOf(outcome), verdict: null });
+    commit = await pushWork(call, { view, branch, pushed, mayRebase });
   }
+  const isRebased = call.state.runId === null;
   const [cost, before] = [totalCost(call.state), call.state.verdict];
   const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';
   const isUnchanged = before?.version === version && before.commit === commit;
@@ -154,6 +172,7 @@ export async function pushAndStoreVerdict(
     commit,
     costUsd: cost / 1e6,
     version,
+    ...(isRebased && { run: '', version: '' }),
   });
   if (isUnchanged) return verdict;
   // A new verdict is noted in the fleet's ledger, with the Merkle root of the run's ledger.
@@ -168,5 +187,6 @@ export async function pushAndStoreVerdict(
   await call.save({ ...call.state, ...kept, call: call.callRecord(), verdict, change }, [
     { note, run, verdict: verdict.state, commit, cost, root },
   ]);
+  if (isRebased) await call.findCurrentRun(); // removes the run that was given up
   return verdict;
 }

@@ -3,44 +3,70 @@ import { NonRetryableError } from '../../features/flow/index.ts';
 import { updateCaller } from '../../features/run/caller.ts';
 import type { RunView } from '../../features/run/index.ts';
 import { Halts } from '../../platform/index.ts';
+import { afterRebase, rebaseOwnCommits } from './rebase.ts';
 import { PushRejectedError, type Remote } from './remote.ts';
+import type { TaskCall } from './task-call.ts';
 import type { TaskState } from './task-state.ts';
-import { formatProblem, type Workplace } from './workplace.ts';
+import { formatProblem } from './workplace.ts';
 
 /** The prefixes of the ids of the merges that a task requests: of people's commits, and of the base. */
 export const PUSHED_MERGE = 'pushed-';
 export const UPDATE_MERGE = 'update-';
 
 interface Push {
-  readonly workplace: Workplace;
-  readonly state: TaskState;
-  readonly save: (state: TaskState) => Promise<void>;
   readonly view: RunView;
   readonly branch: string;
   /** The newest commit of the remote branch, which the run's branch contains, or null. */
   readonly pushed: string | null;
-  readonly signal: AbortSignal;
+  readonly mayRebase: boolean;
 }
 
-/** Returns the commit that the remote branch has afterwards. */
-export async function pushWork({ workplace, state, save, view, branch, pushed, signal }: Push): Promise<string> {
-  const { remote, places } = workplace;
+/** Returns the commit that the remote branch has afterwards. After a rebase, the task has no run. */
+export async function pushWork(call: TaskCall, { view, branch, pushed, mayRebase }: Push): Promise<string> {
+  const { remote, places } = call.workplace;
   const { tip, spec } = view.run;
-  const commit = pushed !== null && (await addsNothing(remote, state, tip, pushed)) ? pushed : tip;
+  const commit = pushed !== null && (await addsNothing(remote, call.state, tip, pushed)) ? pushed : tip;
   // A halt that covers the run also forbids the push.
-  const problem = pushed === commit ? null : await new Halts(places).refusal([`run/${spec.run}`, ...(spec.scopes ?? [])]);
+  const mayPush = pushed !== commit || mayRebase;
+  const problem = mayPush ? await new Halts(places).refusal([`run/${spec.run}`, ...(spec.scopes ?? [])]) : null;
   if (problem !== null) throw new Error(formatProblem(problem));
   updateCaller(places, spec.run, { branch });
-  if (pushed !== commit) {
-    await save({ ...state, seen: { branch, commit: pushed, pushing: commit } });
-    await remote.push(commit, branch, pushed, signal).catch(async (error: unknown) => {
-      if (error instanceof PushRejectedError || error instanceof NonRetryableError)
-        await save({ ...state, seen: { branch, commit: pushed } });
-      throw error;
-    });
-  }
-  await save({ ...state, pushed: { branch, commit, isUnchecked: isUnchecked(state, view) }, seen: { branch, commit } });
+  const rebased = mayRebase && pushed !== null ? await pushRebased(call, commit, branch, pushed) : null;
+  if (rebased !== null) return rebased;
+  if (pushed !== commit) await pushCommit(call, commit, branch, pushed);
+  await call.save({
+    ...call.state,
+    pushed: { branch, commit, isUnchecked: isUnchecked(call.state, view) },
+    seen: { branch, commit },
+  });
   return commit;
+}
+
+/** Replaces `pushed` by a copy of `tip` without merges, and returns it. Returns null if that is not needed or not allowed. */
+export async function pushRebased(call: TaskCall, tip: string, branch: string, pushed: string): Promise<string | null> {
+  const { remote } = call.workplace;
+  const commit = await rebaseOwnCommits(remote, call.state, tip, (await call.base()).commit);
+  // `findUnstoredRebase` could not recognize a rebase that replaces nothing.
+  if (commit === null || (await remote.contains(commit, pushed))) return null;
+  await call.save(call.state, [{ note: `rebasing ${branch}: ${commit} has the same files as ${tip}` }]);
+  try {
+    await pushCommit(call, commit, branch, pushed);
+  } catch (error) {
+    if (!(error instanceof NonRetryableError)) throw error;
+    await call.save(call.state, [{ note: `${branch} is not rebased: ${error.message}` }]);
+    return null;
+  }
+  await call.save(afterRebase(call.state, branch, commit));
+  return commit;
+}
+
+async function pushCommit(call: TaskCall, commit: string, branch: string, pushed: string | null): Promise<void> {
+  await call.save({ ...call.state, seen: { branch, commit: pushed, pushing: commit } });
+  await call.workplace.remote.push(commit, branch, pushed, call.signal).catch(async (error: unknown) => {
+    if (error instanceof PushRejectedError || error instanceof NonRetryableError)
+      await call.save({ ...call.state, seen: { branch, commit: pushed } });
+    throw error;
+  });
 }
 
 /**

@@ -11,7 +11,7 @@ const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
 const FETCH = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', '--no-auto-gc', '--no-recurse-submodules', '--refmap='];
 const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=no'];
 /** Matches a push that the server's rules reject, so that a retry would not help. */
-const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied)/;
+const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied|non-fast-forward)/;
 const REJECTED = /^!\t.*\t\[(?:remote )?rejected\]/m;
 
 const PLAIN_BRANCH = /^\w[\w-]*(?:\/\w[\w-]*)*$/;
@@ -28,6 +28,7 @@ export interface LoggedCommit {
   readonly author: string;
   readonly at: number;
   readonly subject: string;
+  readonly message: string;
   /** The task id in its `Skein-Task` trailer, or the empty string. */
   readonly task: string;
 }
@@ -81,7 +82,7 @@ export class Remote {
   }
 
   /**
-   * Pushes `commit`, which must contain `from`, only if the branch is still at `from`. A plain push would also succeed after a
+   * Pushes `commit` only if the branch is still at `from`. A plain push would also succeed after a
    * person has moved the branch back or deleted it, and would undo that. Throws `PushRejectedError` if the branch has moved.
    */
   async push(commit: string, branch: string, from: string | null, signal: AbortSignal): Promise<void> {
@@ -137,10 +138,37 @@ export class Remote {
     const options = ['--no-commit-header', '--ignore-missing', '--topo-order', '--reverse', '--format=%H%n%P%n%ae%n%at%n%B%x00'];
     const entries = (await this.#read(['rev-list', ...options, head, '--not', ...excluded, '--'])).split('\0').slice(0, -1);
     return entries.map((entry) => {
-      const [id = '', parents = '', author = '', seconds, subject = ''] = entry.trimStart().split('\n', 5);
+      const [id = '', parents = '', author = '', seconds, ...lines] = entry.trimStart().split('\n');
+      const text = { subject: lines[0] ?? '', message: lines.join('\n') };
       const task = /^Skein-Task: (\S+)/m.exec(entry)?.[1] ?? '';
-      return { id, parents: parents.match(/\w+/g) ?? [], author, at: Number(seconds) * 1000, subject, task };
+      return { id, parents: parents.match(/\w+/g) ?? [], author, at: Number(seconds) * 1000, ...text, task };
     });
+  }
+
+  /** Whether `head` has merge commits that `other` lacks. */
+  async hasMerges(head: string, other: string): Promise<boolean> {
+    return (await this.#read(['rev-list', '--merges', '--max-count=1', head, `^${other}`])) !== '';
+  }
+
+  /** Writes a commit with the author, committer and times of `original`. It is signed if `commit.gpgSign` is set. */
+  async copyCommit(original: string, { tree, parent, message }: Record<'tree' | 'parent' | 'message', string>): Promise<string> {
+    const raw = await this.#read(['cat-file', 'commit', original]);
+    const env: Record<string, string> = {};
+    for (const role of ['AUTHOR', 'COMMITTER']) {
+      const [, name = '', email = '', date] = new RegExp(`^${role} (.*) <(.*)> (.*)$`, 'im').exec(raw) ?? [];
+      Object.assign(env, { [`GIT_${role}_NAME`]: name, [`GIT_${role}_EMAIL`]: email, [`GIT_${role}_DATE`]: `@${date}` });
+    }
+    const signs = (await this.#query(['config', '--type=bool', 'commit.gpgSign'])) === 'true';
+    const args = ['commit-tree', signs ? '-S' : '--no-gpg-sign', tree, '-p', parent, '-F', '-'];
+    const { ok, out, errors } = await this.#git(args, env, undefined, message);
+    if (!ok) throw new NonRetryableError(`git commit-tree failed in ${this.#repository}: ${errors}`);
+    return out.trim();
+  }
+
+  /** Tries to fetch a commit that no branch may have any more, unless it is here. */
+  async fetchCommit(commit: string, signal: AbortSignal): Promise<void> {
+    if ((await this.#query(['cat-file', '-e', commit])) === null)
+      await this.#git([...FETCH, this.#name, commit], await this.#options.gitEnvironment?.(), signal);
   }
 
   /** The files of `before` that `after` lacks. Empty if `before` is not in this repository. */
@@ -210,11 +238,17 @@ export class Remote {
     throw REJECTED.test(out) ? new PushRejectedError(message) : new Error(message);
   }
 
-  async #git(args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<GitResult> {
+  async #git(
+    args: readonly string[],
+    extraEnv: Readonly<Record<string, string>> = {},
+    signal?: AbortSignal,
+    stdin?: string,
+  ): Promise<GitResult> {
     signal?.throwIfAborted();
     const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...extraEnv };
     const limits = { timeoutMs: TIMEOUT_MS, keepBytes: 65_536, outputBytesMax: OUTPUT_BYTES_MAX, ...(signal && { signal }) };
-    const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], { cwd: this.#repository, env, ...limits });
+    const options = { cwd: this.#repository, env, ...limits, ...(stdin !== undefined && { stdin }) };
+    const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], options);
     return { ok: exitCode === 0, exitCode, out: stdout.toString(), errors: stderr.toString().trim() || ended };
   }
 }
