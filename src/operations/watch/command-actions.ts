@@ -38,7 +38,7 @@ export function commandAction(state: TicketState, observation: Observation, rule
 }
 
 /** What a retry tries again. */
-const FORGOTTEN = { failedHead: null, conflictHead: null, update: null } as const;
+const FORGOTTEN = { failedHead: null, optionalChecks: [], conflictHead: null, update: null } as const;
 
 function outcomeOf(
   command: Command,

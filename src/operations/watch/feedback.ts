@@ -3,6 +3,8 @@ import { work } from '../../core/contracts/index.ts';
 import { isQuestion } from '../../core/protocol/questions.ts';
 import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
 import { ANSWER_IN_THREADS, editText, remarkText, threadContext } from './agent-text.ts';
+import { BASE_RESULT_MS, blockingChecks, isFixedOnBase, unreportedFailures } from './ci-rules.ts';
+import { needsPersonsRebase, type Open, updateKey } from './merge-rules.ts';
 import { isPlain, type Observation, type Remark } from './observation.ts';
 import { type Action, type Rules, wait } from './rules.ts';
 import { type Handled, isHandled, lastReply, type Listener, type TicketState } from './ticket-state.ts';
@@ -111,6 +113,7 @@ export function roundForPullRequest(
   observation: Observation,
   verdict: CodingVerdict,
   rules: Rules,
+  now: number,
 ): Action | null {
   const { pull, branch } = observation;
   const { handled } = state;
@@ -120,22 +123,53 @@ export function roundForPullRequest(
   if (verdict.state === 'held' || verdict.state === 'not-done' || openQuestion(state, observation) !== null) return null;
   if (pull.hasConflict === true && handled.conflictHead !== pull.head) {
     if (branch === undefined) return { is: 'inspect' };
+    const blocked = needsPersonsRebase(state, pull, branch);
+    if (blocked !== null) return blocked;
     // The conflict may be with commits that are not the ticket's. A person has to remove those.
     // A slow check of the forge can look like a conflict. If git finds none, the update before the merge is enough.
     if (branch.carriedFrom.length === 0 && (rules.merge === false || branch.mergesCleanly !== true))
       return { is: 'round', cause: `a conflict with ${state.seen!.base}`, update: true, handles: { conflictHead: pull.head } };
   }
-  const failures = pull.checks.filter((check) => check.state === 'failed');
-  const names = failures.map(({ name }) => name);
-  const reported = handled.failedHead === pull.head ? (handled.failedChecks ?? names) : [];
-  const failed = failures.filter(({ name }) => !reported.includes(name));
-  if (failed.length === 0) return null;
+  return roundForFailures(state, { ...observation, pull }, rules, now);
+}
+
+/** The agent is paid only for a failure that the base does not have, and that an update from the base cannot remove. */
+function roundForFailures(state: TicketState, { pull, branch }: Open, rules: Rules, now: number): Action | null {
+  const { handled, seen } = state;
+  const blocking = blockingChecks(pull);
+  const fixed = blocking.filter((check) => isFixedOnBase(state, check));
+  if (fixed.length > 0) {
+    if (branch === undefined) return { is: 'inspect' };
+    const update = updateKey(state, pull, branch);
+    if (branch.isBehind && branch.baseHead !== null && branch.carriedFrom.length === 0 && handled.update !== update) {
+      const cause = `an update from ${seen!.base}, which has fixed ${listed(fixed.map(({ name }) => name))}`;
+      return needsPersonsRebase(state, pull, branch) ?? { is: 'round', cause, update: true, handles: { update } };
+    }
+  }
+  const unreported = unreportedFailures(state, pull, rules.rounds);
+  const until = (seen?.awaitsBaseSince ?? now) + BASE_RESULT_MS;
+  const failed = unreported.filter(({ onBase }) => onBase !== 'pending' || now >= until);
+  if (failed.length === 0) {
+    const awaited = unreported.flatMap((check) => (blocking.includes(check) ? check.name : []));
+    if (awaited.length === 0) return null;
+    return wait(
+      { state: 'in-review', obstacle: `CI on ${seen!.base}, which may have the same failure: ${listed(awaited)}` },
+      { until },
+    );
+  }
+  const names = failed.map(({ name }) => name);
+  const reported = handled.failedHead === pull.head ? (handled.failedChecks ?? []) : [];
+  const optional = failed.flatMap((check) => (blocking.includes(check) ? [] : check.name));
   return {
     is: 'round',
-    cause: `failed CI: ${listed(failed.map(({ name }) => name))}`,
+    cause: `failed CI: ${listed(names)}`,
     failed,
     listeners: [{ place: 'pull', isQuiet: true }],
-    handles: { failedHead: pull.head, failedChecks: [...new Set([...reported, ...names])] },
+    handles: {
+      failedHead: pull.head,
+      failedChecks: [...reported, ...names],
+      ...(optional.length > 0 && { optionalChecks: [...new Set([...(handled.optionalChecks ?? []), ...optional])] }),
+    },
   };
 }
 

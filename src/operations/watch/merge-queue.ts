@@ -1,7 +1,7 @@
 /**
  * Lets tickets merge one at a time. The first ticket of the queue brings its branch up to date and waits for CI, while the others
  * wait, so that each is updated only once. The merge itself is done here, by a handler that runs alone, so two merges never
- * overlap, even after a ticket has lost its turn.
+ * overlap, even after a ticket has lost its turn. Where the forge has its own queue, tickets take no turns here.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
 import type { AgentContext } from '../../features/flow/index.ts';

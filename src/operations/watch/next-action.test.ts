@@ -43,7 +43,7 @@ async function decide({ ticket = {}, pull = {}, state = {}, handled = {}, branch
   };
   const sources = {
     tracker: { read: async () => read },
-    forge: { read: async () => ({ ...open, ...pull }), account: async () => 'bot' },
+    forge: { read: async () => ({ ...open, ...pull }), account: async () => 'bot', enqueue: settings.enqueue },
     people: new Set(['owner', 'second']),
     runVersions: async () => new Map(),
   };
@@ -68,6 +68,11 @@ function summary({ is, status, cause, posts }) {
 
 const comments = (...list) => ({ pull: { comments: list } });
 const checks = (...list) => ({ pull: { checks: list } });
+const required = (state, onBase) => ({ ...check(state), isRequired: true, onBase });
+const audit = (state, onBase) => ({ ...check(state, 'audit'), onBase });
+const behind = { branch: { isBehind: true } };
+const optionalFailure = checks(required('passed'), audit('failed'));
+const withMerges = { pull: { mergesByRebase: true }, branch: { hasMerges: true } };
 
 test.for([
   ['green CI', {}, 'merge'],
@@ -208,6 +213,46 @@ test.for([
   ],
   ['a held follow-up', { state: held, ...comments(approved) }, 'wait: held'],
 
+  ['an optional check that is running', checks(required('passed'), audit('pending')), 'merge'],
+  ['an optional failure', optionalFailure, 'round: failed CI: audit'],
+  ['an optional failure that an earlier commit had', { ...optionalFailure, handled: { optionalChecks: ['audit'] } }, 'merge'],
+  ['an optional failure without rounds left', { ...optionalFailure, state: { feedbackRounds: 2 } }, 'merge'],
+  ['an optional failure that the base has fixed', checks(required('passed'), audit('failed', 'fixed')), 'merge'],
+  [
+    'a required check that has not reported',
+    { pull: { missingChecks: ['e2e'] }, state: expectsCi(60) },
+    'wait: required CI to report',
+  ],
+  ['a required failure that the base has', checks(required('failed', 'failed')), 'wait: required CI that also fails on main'],
+  ['a failure that the base has', checks(check('passed'), audit('failed', 'failed')), 'merge'],
+  ['a running job that fails on the base', checks(check('passed'), audit('pending', 'failed')), 'merge'],
+  ['no CI but a failure that the base has', checks(audit('failed', 'failed')), 'wait: a passing CI check'],
+  ['a failure of a job that runs on the base', checks(audit('failed', 'pending')), 'wait: CI on main'],
+  [
+    'a job that never ends on the base',
+    { ...checks(audit('failed', 'pending')), state: { seen: { ...seen, awaitsBaseSince: 0 } } },
+    'round: failed CI',
+  ],
+  [
+    'a failure that the base has fixed',
+    { ...checks(audit('failed', 'fixed')), ...behind, state: { feedbackRounds: 2 } },
+    'round: an update from main, which has fixed audit',
+  ],
+  ['a failure that outlasts the fix', checks(audit('failed', 'fixed')), 'round: failed CI'],
+  ['merge commits where the forge rebases', withMerges, 'round: an update'],
+  ['merge commits where people merge by rebasing', { ...withMerges, merge: false }, 'round: a rebase onto main'],
+  ['merge commits that could not be removed', { ...withMerges, handled: { update: `${HEAD} ${HEAD} base` } }, 'merge'],
+  [
+    "a conflict of people's commits where the forge rebases",
+    {
+      pull: { mergesByRebase: true, hasConflict: true },
+      branch: { mergesCleanly: false },
+      state: { verdict: { ...verdict, hasPushes: true } },
+    },
+    'wait: a rebase',
+  ],
+  ['a merge queue and a newer base', { pull: { mergeQueue: 'required' }, ...behind, ahead: '9', enqueue: () => null }, 'merge'],
+  ['a merge queue that the client cannot use', { pull: { mergeQueue: 'required' }, ...behind }, 'round: an update'],
   ['a required merge queue', { pull: { mergeQueue: 'required' } }, 'merge'],
   ["a pull request in the forge's queue", { pull: { mergeQueue: 'queued' }, state: { enqueuedHead: HEAD } }, "wait: the forge's"],
   ['one that was removed from it', { pull: { mergeQueue: 'required' }, state: { enqueuedHead: HEAD } }, 'wait: a person'],

@@ -10,7 +10,7 @@ import { sha256Hex } from '../../core/kernel/index.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import { commandAction } from './command-actions.ts';
 import { firstRound, openQuestion, roundForComments, roundForPullRequest } from './feedback.ts';
-import { mergeAction } from './merge-rules.ts';
+import { mergeAction, rebaseAction } from './merge-rules.ts';
 import { descriptionId, type Observation, type Withheld } from './observation.ts';
 import { type Action, type Rules, wait } from './rules.ts';
 import { isHandled, lastReply, type TicketState } from './ticket-state.ts';
@@ -68,9 +68,9 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
   if (answer !== null || action !== null) return answer ?? action!;
 
-  const feedback = comments ?? roundForPullRequest(state, observation, verdict, rules);
-  // Once there is a pull request, feedback rounds are limited.
-  if (feedback?.is === 'round' && pull !== null)
+  const feedback = comments ?? roundForPullRequest(state, observation, verdict, rules, now);
+  // Once there is a pull request, feedback rounds are limited. A plain update from the base is not one.
+  if (feedback?.is === 'round' && pull !== null && feedback.handles.update === undefined)
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
       : wait({ state: 'paused', rounds: rules.rounds });
@@ -83,7 +83,8 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   // Without a change, there is nothing to review, so any last message waits for a reply.
   if (pull === null || verdict.commit === null ? lastReply(state) !== null : openQuestion(state, observation) !== null)
     return wait({ state: 'needs-input' });
-  if (pull === null || rules.merge === false) return wait({ state: 'in-review', obstacle: '' });
+  if (pull === null || rules.merge === false)
+    return rebaseAction(state, observation) ?? wait({ state: 'in-review', obstacle: '' });
   return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
 }
 

@@ -77,6 +77,8 @@ export interface Observation {
   readonly withheld: readonly Withheld[];
   readonly refusedCommands: readonly RefusedCommand[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
+  /** Present if the base requires the forge's merge queue, and the client can use it. A turn that 0.4.0 began lacks it. */
+  readonly usesForgeQueue?: true;
   /** The account that reopened the pull request, if that is not a named person. */
   readonly reopenedByStranger: string | null;
   /** The writers who are not named people, and whose latest review requests changes. */
@@ -152,6 +154,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
       .filter(({ text, authors }) => authors[0] !== account && isForSkein(parseComment(text, '')))
       .map(({ authors, place, thread }) => ({ by: authors[0] ?? '', place, ...(thread === undefined ? {} : { thread }) })),
     pull: pullWithComments === null ? null : (pull as Observation['pull']),
+    ...(pullWithComments?.mergeQueue !== undefined && forge?.enqueue !== undefined && { usesForgeQueue: true }),
     reopenedByStranger: reopenedBy === undefined || isNamed(reopenedBy) ? null : reopenedBy,
     objectors: [...new Map(decisions.map((one) => [one.authors[0] ?? '', one]))].flatMap(([by, { review, isFromWriter }]) =>
       review === 'changes-requested' && isFromWriter === true ? by : [],

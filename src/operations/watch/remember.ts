@@ -1,6 +1,6 @@
 /**
  * Records the few facts that the forge's current state cannot tell later: which comments were written while the agent's question
- * was open, which commit an approval was for, and which CI checks the previous commit had.
+ * was open, which commit an approval was for, which CI checks the previous commit had, and which failures the base had too.
  */
 import { isPlain, type Observation, type Remark } from './observation.ts';
 import type { Rules } from './rules.ts';
@@ -44,10 +44,16 @@ function see(
     const assumed = state.seen === undefined && isHandled(state, id) ? '' : before.head;
     if (review === 'approved') approvals[id] ??= commit ?? assumed;
   }
-  const checks = pull.checks.flatMap((check) => (check.state === 'skipped' || check.isTransient === true ? [] : check.name));
+  const checks = pull.checks.flatMap((check) =>
+    check.state === 'skipped' || check.isTransient === true || check.onBase === 'failed' ? [] : check.name,
+  );
   const expected = before.checks.length > 0 ? before.checks : before.expected;
+  const { failedOnBase = [], awaitsBaseSince }: Partial<Seen> = head === before.head ? before : {};
+  const shared = pull.checks.flatMap((check) => (check.state === 'failed' && check.onBase === 'failed' ? check.name : []));
   return {
     ...before,
+    failedOnBase: [...new Set([...failedOnBase, ...shared])],
+    awaitsBaseSince: awaitsBaseSince ?? (pull.checks.some(({ onBase }) => onBase === 'pending') ? now : null),
     ...(head === before.head ? {} : { head, since: now, expected }),
     ...(base === before.base ? {} : { base, approvalsOfEarlierBase: Object.keys(approvals) }),
     checks,

@@ -14,6 +14,8 @@ export interface Handled {
   /** The last commit whose CI failures were reported to the agent, and their names. Without names, all count as reported. */
   readonly failedHead?: string | null;
   readonly failedChecks?: readonly string[];
+  /** The checks that block no merge, and whose failure was reported to the agent for any commit. */
+  readonly optionalChecks?: readonly string[];
   /** The last commit whose merge conflict was reported to the agent. */
   readonly conflictHead?: string | null;
   /** The version of the ticket's run for which a round was last started. The version changes whenever the run does. */
@@ -39,6 +41,10 @@ export interface Seen {
   /** The names of the CI checks that have run on `head`, and of those that ran on the commit before it and are expected again. */
   readonly checks: readonly string[];
   readonly expected: readonly string[];
+  /** The checks that have failed on `head` while they also failed on the base. */
+  readonly failedOnBase?: readonly string[];
+  /** Since when a failure on `head` has awaited the result of the same job on the base. */
+  readonly awaitsBaseSince?: number | null;
   /** By id, the commit that each approval belongs to. */
   readonly approvals: Readonly<Record<string, string>>;
   /** The ids of the approvals that are older than the last change of the base. */

@@ -181,6 +181,7 @@ export class TicketTurn {
       ...(approve && { approve }),
       ...(discard && { discard }),
       ...(update && { update }),
+      ...(observation.pull?.mergesByRebase === true && { rebase: true }),
       ...(seen && { base: seen.base }),
       ...(budgetUsd === undefined ? {} : { maxCostUsd: budgetUsd }),
       ...(pull && { pullRequest: pull.number }),

@@ -27,6 +27,26 @@ export class Checker {
     if (cause === 'retry') record.reported.clear();
   }
 
+  blockingJobs(pull) {
+    const { settings, forge } = this.#world;
+    return settings.required.length > 0 ? settings.required : settings.jobs.filter((job) => !forge.failsOnBase(pull, job));
+  }
+
+  #blockingStates(pull) {
+    const { forge } = this.#world;
+    return this.blockingJobs(pull).flatMap((job) => forge.checks(forge.head(pull)).get(job) ?? []);
+  }
+
+  onPush(ticket, commit) {
+    const { forge, commits, seen } = this.#world;
+    const replaced = commits.log(forge.head(ticket) ?? commit, commit);
+    if (replaced.length > 0) seen.add('rebase');
+    this.#require(
+      replaced.every(({ author }) => author === 'skein'),
+      "a person's commit was rewritten",
+    );
+  }
+
   onReadTicket(ticket) {
     this.#record(ticket).wasAllowed = isAllowed(ticket);
     this.#read(ticket, ticket);
@@ -43,7 +63,8 @@ export class Checker {
       record.requests = new Set([...record.requests].filter((one) => !one.includes('in review')));
     }
     record.shownChecks = new Map(this.#world.forge.checks(pull.shownHead));
-    const hasRun = [...record.shownChecks.values()].some((state) => state !== 'skipped');
+    record.redOnBase = this.#world.settings.jobs.filter((job) => this.#world.forge.failsOnBase(pull, job));
+    const hasRun = [...record.shownChecks].some(([job, state]) => state !== 'skipped' && !record.redOnBase.includes(job));
     record.withCi[hasRun ? 'add' : 'delete'](pull.shownHead);
     this.#read(pull.ticket, pull);
   }
@@ -89,7 +110,7 @@ export class Checker {
   }
 
   /** Skein asks the coding agent for a round. */
-  onRequest(ticket, { forget, reply, update, approve, discard, text }) {
+  onRequest(ticket, { forget, reply, update, rebase, approve, discard, text }) {
     const { forge } = this.#world;
     const record = this.#record(ticket);
     if (forget === true) return this.#restart(ticket);
@@ -105,9 +126,10 @@ export class Checker {
     }
     if (!record.hasStarted) return void Object.assign(record, { hasStarted: true, text, given: new Set(messageIds(text)) });
     if (reply?.by === 'CI') {
-      for (const [, job] of reply.text.matchAll(/^"(\w+)"$/gm))
+      const failed = [...reply.text.matchAll(/^"(\w+)"$/gm)].map(([, job]) => job);
+      this.#require(!failed.some((job) => record.redOnBase.includes(job)), 'a round for a failure that the base has');
+      for (const job of failed)
         this.#require(record.shownChecks.get(job) === 'failed', `the agent was told of ${job}, which has not failed`);
-      const failed = [...record.shownChecks].flatMap(([job, state]) => (state === 'failed' ? job : []));
       this.#require(!failed.every((one) => record.reported.has(one)), 'a round reports no new CI failure');
       for (const job of failed) record.reported.add(job);
       return;
@@ -115,7 +137,8 @@ export class Checker {
     if (update === true) {
       const head = forge.head(ticket);
       const isDue = !contains(head, forge.baseHead(ticket.pull)) || !this.#world.coder.checked.has(head);
-      return this.#require(isDue || record.causes.length > 0, 'an update has no cause');
+      const isRebase = rebase === true && this.#world.commits.hasMerges(head, forge.baseHead(ticket.pull));
+      return this.#require(isDue || isRebase || record.causes.length > 0, 'an update has no cause');
     }
     if (approve !== undefined || discard !== undefined || (reply !== undefined && reply.by !== 'skein')) return;
     const cause = record.causes.indexOf(reply === undefined ? record.causes[0] : 'retry');
@@ -151,13 +174,23 @@ export class Checker {
 
   /** Skein merges a pull request, or adds it to the forge's queue. */
   onMerge(pull) {
-    const { forge, coder } = this.#world;
+    const { forge, coder, commits, settings, seen } = this.#world;
     const { ticket } = pull;
     const record = this.#record(ticket);
-    this.#require(contains(forge.head(pull), forge.baseHead(pull)), 'a merge lacks the head of its base');
+    const isCurrent = contains(forge.head(pull), forge.baseHead(pull));
+    if (!isCurrent) seen.add('enqueue without an update');
+    if ([...forge.checks(forge.head(pull)).values()].includes('failed')) seen.add('merge with a failure that does not block');
+    this.#require(isCurrent || settings.hasQueue, 'a merge lacks the head of its base');
+    const isLinear = !commits.hasMerges(forge.head(pull), forge.baseHead(pull));
+    const isOwn = record.isMoved !== true && record.isRestarted !== true;
+    this.#require(!forge.mergesByRebase || isLinear || !isOwn, 'a rebase would drop a merge commit');
+    this.#require(
+      settings.required.every((job) => forge.checks(forge.head(pull)).has(job)),
+      'a required check has not reported',
+    );
     this.#require(coder.checked.has(forge.head(pull)), 'a merge was not checked against its base');
-    this.#require(![...forge.checks(forge.head(pull)).values()].includes('pending'), 'a merge although CI is pending');
-    this.#requireMergeable(pull);
+    this.#require(!this.#blockingStates(pull).includes('pending'), 'a merge although CI is pending');
+    this.#requireMergeable(pull, true);
     for (const { id, facts } of [...ticket.comments, ...pull.comments]) {
       const isMessage = facts.kind === 'message' || (facts.kind === 'chat' && this.#world.settings.comments === 'all');
       this.#require(!isMessage || record.given.has(id), `the agent never got ${id}`);
@@ -167,7 +200,7 @@ export class Checker {
     this.#require(record.unansweredThreads.size === 0, 'a thread never got an answer');
   }
 
-  #requireMergeable(pull) {
+  #requireMergeable(pull, isDecidedNow = false) {
     const { forge, commits, settings } = this.#world;
     const [head, base] = [forge.head(pull), forge.baseHead(pull)];
     const states = [...forge.checks(head).values()];
@@ -175,10 +208,11 @@ export class Checker {
     this.#require(pull.base === pull.chosenBase, 'the base was changed back');
     this.#require(!pull.isDraft, 'a merge of a draft');
     this.#require(objectors(pull).length === 0, 'a merge over a request for changes');
-    this.#require(!states.includes('failed') && !states.includes('cancelled'), 'a merge although CI failed or was cancelled');
+    const blocking = this.#blockingStates(pull);
+    this.#require(!blocking.includes('failed') && !blocking.includes('cancelled'), 'a merge although CI failed or was cancelled');
     this.#require(states.length > 0 || this.#record(pull.ticket).withCi.size === 0, 'a merge before CI has started');
     // While the pull request is in the forge's queue, a moving base and running CI are the forge's concern.
-    if (!contains(head, base) || states.includes('pending')) return;
+    if (!isDecidedNow && (!contains(head, base) || states.includes('pending'))) return;
     // The model's coding agent does not trace the commits that people put on the branch. The real one does.
     const removed = commits.between(head, base).filter((one) => this.removedFromMain.has(one));
     const { isMoved, isRestarted } = this.#record(pull.ticket);

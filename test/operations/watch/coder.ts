@@ -1,5 +1,6 @@
 /** A coding agent in memory. It follows the contract of `CodingRequest`, and its agent's results are drawn at random. */
 import { withBase } from '../../../src/operations/coding/branch-history.ts';
+import { rebaseOwnCommits } from '../../../src/operations/coding/rebase.ts';
 import { contains } from './commits.ts';
 
 const ATTEMPT_USD = 1;
@@ -57,7 +58,9 @@ export class ModelCoder {
       Object.assign(task, { tip: commits.merge('skein', task.tip, base), isUnchecked: false });
     }
     if (task.tip !== null && (pushed === null || contains(task.tip, pushed))) {
-      if (task.tip !== pushed) this.#forge.push(ticket, task.tip);
+      if (request.rebase === true && task.state === 'landed' && pushed !== null)
+        task.tip = commits.get(await rebaseOwnCommits(commits.remote(), task, task.tip.id, base.id)) ?? task.tip;
+      if (task.tip !== pushed) this.#forge.pushAsSkein(ticket, task.tip);
       if (task.isUnchecked !== true) this.checked.add(task.tip);
       task.own = task.tip;
     }

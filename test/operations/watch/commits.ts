@@ -50,6 +50,19 @@ export class Commits {
     return this.all.filter((commit) => commit.parents.length === 1 && contains(head, commit) && !contains(base, commit));
   }
 
+  /** All commits that `head` has and `base` lacks, parents first. */
+  log(head, base) {
+    return this.all.filter((commit) => contains(head, commit) && !contains(base, commit));
+  }
+
+  hasMerges(head, base) {
+    return this.log(head, base).some(({ parents }) => parents.length > 1);
+  }
+
+  get(id) {
+    return this.#byId.get(id);
+  }
+
   /** What a pull request from `head` to `base` shows. */
   diff(head, base) {
     const before = this.mergeBase(head, base).files;
@@ -57,7 +70,7 @@ export class Commits {
     return paths.map((path) => `${path} ${head.files[path]}`);
   }
 
-  /** The methods of `Remote` that `readBranchFacts` and `withBase` use. */
+  /** The methods of `Remote` that `readBranchFacts`, `withBase` and `rebaseOwnCommits` use. */
   remote() {
     const get = (id) => this.#byId.get(id);
     return {
@@ -65,6 +78,15 @@ export class Commits {
       mergeBase: async (one, other) => this.mergeBase(get(one), get(other)).id,
       contains: async (head, commit) => contains(get(head), get(commit)),
       countCommits: async (head, other) => this.between(get(head), get(other)).length,
+      fetchCommit: async () => {},
+      hasMerges: async (head, other) => this.hasMerges(get(head), get(other)),
+      log: async (head, [base]) =>
+        this.log(get(head), get(base)).map(({ id, parents, author }) => ({
+          id,
+          parents: parents.map((parent) => parent.id),
+          task: author === 'skein' ? 'task' : '',
+        })),
+      copyCommit: async (id, { tree, parent }) => this.create(get(id).author, [get(parent)], JSON.parse(tree)).id,
       tree: async (commit) => treeOf(get(commit).files),
       mergedTree: async (one, other) => {
         const { files, conflicts } = this.mergeFiles(get(one), get(other));

@@ -1,7 +1,9 @@
 /**
- * A forge and its tickets in memory. It has no branch protection, so only Skein's own rules prevent a bad merge. Its pull
- * requests may lag behind their branches.
+ * A forge and its tickets in memory. It enforces none of its required checks, so only Skein's own rules prevent a bad merge. Its
+ * pull requests may lag behind their branches.
  */
+import { withBaseResults } from '../../../src/features/forges/base-checks.ts';
+import { markRequired } from '../../../src/features/forges/checks.ts';
 import { ticketBranch } from '../../../src/operations/watch/observation.ts';
 import { Commits } from './commits.ts';
 
@@ -16,6 +18,10 @@ export class ModelForge {
   pulls = [];
   /** By commit, the state of each CI job that has reported. */
   ci = new Map();
+  /** The same for the runs on a base. */
+  baseCi = new Map();
+  baseCiVersion = 0;
+  mergesByRebase = false;
   isLagging = false;
   /** How many of the next merges are refused. */
   refusals = 0;
@@ -53,6 +59,25 @@ export class ModelForge {
     Object.assign(pull, { isQueued: false, version: pull.version + 1, ...(!this.isLagging && { shownHead: commit }) });
   }
 
+  pushAsSkein(ticket, commit) {
+    this.#observer.onPush(ticket, commit);
+    this.push(ticket, commit);
+  }
+
+  reportOnBase(pull, job, state) {
+    const commit = this.baseHead(pull);
+    this.baseCi.set(commit, new Map(this.baseCi.get(commit)).set(job, state));
+    this.baseCiVersion++;
+  }
+
+  /** Whether the job's newest result on the last ten commits of the base is a failure. */
+  failsOnBase(pull, job) {
+    const states = [];
+    for (let commit = this.baseHead(pull); commit !== undefined && states.length < 10; commit = commit.parents[0])
+      states.push(this.baseCi.get(commit)?.get(job));
+    return states.find((state) => state === 'failed' || state === 'passed') === 'failed';
+  }
+
   catchUp() {
     this.isLagging = false;
     for (const pull of this.pulls) if (pull.state === 'open') pull.shownHead = this.head(pull);
@@ -69,7 +94,9 @@ export class ModelForge {
   version({ isOpen, hasLabel, version, pull }) {
     if (!isOpen || !hasLabel) return null;
     if (pull?.state !== 'open') return String(version);
-    return JSON.stringify([version, pull.version, this.#view(pull)]);
+    const hasPassed = [...this.checks(pull.shownHead).values()].every((state) => state === 'passed');
+    const base = hasPassed ? null : [this.baseCiVersion, this.baseHead(pull).id];
+    return JSON.stringify([version, pull.version, this.#view(pull), base]);
   }
 
   tracker = {
@@ -90,7 +117,14 @@ export class ModelForge {
     read: async (number) => {
       const pull = this.pulls[number - 1];
       this.#observer.onReadPull(pull);
-      return { ...this.#view(pull), comments: pull.comments.map(visible) };
+      const view = this.#view(pull);
+      const checks = await withBaseResults(view.checks, {
+        head: this.baseHead(pull).id,
+        forkPoint: this.commits.mergeBase(pull.shownHead, this.baseHead(pull)).id,
+        checks: async (id) => toChecks(this.baseCi.get(this.commits.get(id)) ?? []),
+        parent: async (id) => this.commits.get(id).parents[0]?.id ?? null,
+      });
+      return { ...view, checks, comments: pull.comments.map(visible) };
     },
     publish: async ({ branch, base, keepsBase, head }) => {
       const ticket = this.tickets.find((one) => one.branch === branch);
@@ -131,6 +165,7 @@ export class ModelForge {
 
   #view(pull) {
     const { number, state, base, isDraft, reopenedBy, shownHead, isQueued } = pull;
+    const requirements = this.#settings.required.map((name) => ({ name, matches: (check) => check.name === name }));
     const isCurrent = shownHead === this.head(pull);
     return {
       number,
@@ -142,9 +177,14 @@ export class ModelForge {
       reopenedBy,
       ...(this.#settings.hasQueue && { mergeQueue: isQueued ? 'queued' : 'required' }),
       hasConflict: isCurrent ? this.commits.hasConflict(shownHead, this.baseHead(pull)) : null,
-      checks: [...this.checks(shownHead)].map(([name, result]) => ({ name, state: result, summary: '', url: '' })),
+      mergesByRebase: this.mergesByRebase,
+      ...markRequired(toChecks(this.checks(shownHead)), requirements),
     };
   }
+}
+
+function toChecks(states) {
+  return [...states].map(([name, state]) => ({ name, state, summary: '', url: '' }));
 }
 
 /** A comment's `facts` are what only the test knows. */

@@ -18,6 +18,13 @@ const STATUSES = [
   'ignored',
   'stopped',
 ];
+const EVENTS = [
+  'merge among the actions',
+  'dequeue',
+  'rebase',
+  'enqueue without an update',
+  'merge with a failure that does not block',
+];
 
 afterEach(() => void vi.useRealTimers());
 
@@ -45,7 +52,7 @@ test('whatever people do, the invariants hold, and every active ticket merges in
     for (const name of world.seen) seen.add(name);
     merges += world.forge.pulls.filter(({ state }) => state === 'merged').length;
   }
-  const expected = [...Object.keys(ACTIONS), ...STATUSES.map((state) => `status ${state}`), 'merge among the actions', 'dequeue'];
+  const expected = [...Object.keys(ACTIONS), ...STATUSES.map((state) => `status ${state}`), ...EVENTS];
   expect(expected.filter((name) => !seen.has(name))).toEqual([]);
   expect(merges).toBeGreaterThan(SEQUENCES);
 });
@@ -66,6 +73,19 @@ test.for([
   ['lacks the head of its base', distort('coder', 'branchFacts', () => ({ isBehind: false }))],
   ['approval of its diff', distort('coder', 'branchFacts', (_facts, { approved }) => ({ stillApproved: approved }))],
   ['CI is pending', ciAs('pending', 'passed')],
+  [
+    'a failure that the base has',
+    distort('forge', 'read', ({ checks }) => ({ checks: checks.map((check) => ({ ...check, onBase: undefined })) })),
+  ],
+  [
+    'a required check has not reported',
+    distort(
+      'forge',
+      'read',
+      ({ missingChecks }) => missingChecks && { missingChecks: [], checks: [{ name: 'test', state: 'passed' }] },
+    ),
+  ],
+  ['would drop a merge commit', distort('forge', 'read', () => ({ mergesByRebase: false }))],
   ['over a request for changes', comments((one) => ({ ...one, isFromWriter: false }))],
   ['no named person made the ticket active', distort('tracker', 'read', () => ({ reopenedBy: undefined }))],
   ['which is of the kind chat', (service) => (service.comments = 'all')],

@@ -43,6 +43,12 @@ export const ACTIONS = {
       [weight, (t, w) => isOpen(t) && w.settings.jobs.length > 0, (w, t) => report(w, t, w.one(...w.settings.jobs), state)],
     ]),
   ),
+  'CI on the base': [
+    4,
+    (t, w) => isOpen(t) && w.settings.jobs.length > 0,
+    (w, t) => w.forge.reportOnBase(t.pull, w.one(...w.settings.jobs), w.one('failed', 'failed', 'passed', 'pending')),
+  ],
+  'change the merge style': [1, always, (w) => (w.forge.mergesByRebase = !w.forge.mergesByRebase)],
   'forge lags': [1, always, (w) => (w.forge.isLagging = true)],
   'forge catches up': [6, (t, w) => w.forge.isLagging, (w) => w.forge.catchUp()],
   'forge refuses merges': [0.4, always, (w) => (w.forge.refusals = w.one(1, 4, 7))],
@@ -67,13 +73,17 @@ const REMEDIES = [
   [/a rebase|a conflict to be resolved/, (w, t) => push(w, t, w.commits.change('bob', w.forge.baseHead(t.pull), t.id))],
 ];
 
-/** CI passes, the forge does its work, and people do what the status comment asks for. */
+/** The CI that blocks a merge passes, the forge does its work, and people do what the status comment asks for. */
 export function cooperate(w, ticket) {
+  const jobs = isOpen(ticket) ? w.checker.blockingJobs(ticket.pull) : [];
+  // Other jobs stay red if they fail on the base, and otherwise stay as they are.
+  const red = isOpen(ticket) ? w.settings.jobs.filter((job) => !jobs.includes(job) && w.forge.failsOnBase(ticket.pull, job)) : [];
+  for (const job of red) w.forge.checks(w.forge.head(ticket)).set(job, 'failed');
   // Skein writes no status on a ticket that only others have asked it to take.
   if (![ticket.labelledBy, ticket.reopenedBy ?? 'ann'].every((by) => NAMED.includes(by))) label(ticket, 'ann');
   else if (ticket.pull?.isQueued === true) runQueue(w, ticket);
-  else if (isOpen(ticket) && w.settings.jobs.some((job) => w.forge.checks(w.forge.head(ticket)).get(job) !== 'passed'))
-    for (const job of w.settings.jobs) report(w, ticket, job, 'passed');
+  else if (jobs.some((job) => w.forge.checks(w.forge.head(ticket)).get(job) !== 'passed'))
+    for (const job of jobs) report(w, ticket, job, 'passed');
   else followStatus(w, ticket);
 }
 

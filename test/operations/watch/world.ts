@@ -51,8 +51,9 @@ export class World {
       comments: this.one('addressed', 'addressed', 'all'),
       rounds: this.one(2, 5),
     };
-    const jobs = this.one([], ['test'], ['test'], ['lint', 'test']);
-    this.settings = { ...rules, jobs, tickets: this.one(2, 3), hasQueue: this.#random.chance(0.3) };
+    const jobs = this.one([], ['test'], ['lint', 'test'], ['lint', 'test']);
+    const required = this.one([], jobs.slice(-1));
+    this.settings = { ...rules, jobs, required, tickets: this.one(2, 3), hasQueue: this.#random.chance(0.3) };
     this.checker = new Checker(this);
     this.forge = new ModelForge(this.settings, this.checker);
     this.commits = this.forge.commits;
