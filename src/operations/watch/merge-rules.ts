@@ -149,7 +149,8 @@ function runningCi(pull: Open['pull'], { expected, since }: Seen, now: number): 
     const required = `required CI to report on the latest commit: ${listed(missingChecks)}`;
     if (now < until) return { ...awaitsInQueue(required), until };
     // A job may appear only when those that it depends on have ended.
-    if (checkNames(checks, 'pending').length > 0) return awaitsInQueue(required);
+    const running = listed(checkNames(checks, 'pending'));
+    if (running !== '') return awaitsInQueue(`required CI to start: ${listed(missingChecks)}, which may depend on ${running}`);
     return awaits(required, `Start CI. If it no longer applies, remove it from the required checks, and ${RETRY}.`);
   }
   const missing = expected.filter((name) => checks.every((check) => check.name !== name));
