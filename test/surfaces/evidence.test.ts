@@ -165,9 +165,9 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain('\nSkein-Completion: confirmed (best of 3)\n');
     const { body } = pullRequestText(run([chosen]));
     expect(body).toContain(
-      '| confirmed (best of 3); 0 of 1 requirement left to the reviewer |\n\n## Files\n\n- parse: src/parse.ts (reproduction)\n\n## Evidence\n\nparse:\n\n- reproduction: 4 tests failed before and pass now\n',
+      '## Evidence\n\n**Confirmed** (best of 3). 4 independently written tests in src/parse.ts fail without the change and pass with it.\n',
     );
-    expect(body).not.toContain('its tests pass already');
+    expect(body).not.toMatch(/its tests pass already|attempt|hunk|mutant/);
     const verdict = { ...buildVerdict(run([chosen])), costUsd: 1 };
     expect(verdict).toMatchObject({ confirmed: true, completion: 'confirmed (best of 3)', evidence: CONFIRMED });
     expect(statusComment({ summary: 'in review', detail: '', next: '' }, { pull: null, verdict })).toContain(

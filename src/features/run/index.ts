@@ -137,6 +137,8 @@ export {
   type Labelled,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
+export { withoutTests, workSoFar } from './verdict/core/earlier-work.ts';
+export { landedRounds, type Round } from './delivery/pull-request-rounds.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';

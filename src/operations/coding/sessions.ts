@@ -9,6 +9,7 @@ import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { findInherited } from './decisions.ts';
 import { isUnchecked, PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
+import { restoreTests, workToContinue } from './stored-work.ts';
 import type { CurrentRun, Note, TaskCall } from './task-call.ts';
 import { runTaskId, type TaskState, taskText, withNewRun } from './task-state.ts';
 import { hasWorkLeft, isInterrupted } from './verdict.ts';
@@ -43,6 +44,8 @@ export async function nextSession(call: TaskCall, currentRun: CurrentRun | null,
   const { id } = call.ctx.message;
   const mustSend = hasUnsentReply(call);
   const { run, view } = currentRun;
+  // A crash may have come between the start of the run and the copying of its tests.
+  if (call.state.verdict === null) await restoreTests(call.workplace.places, call.state, run);
   const send: Session = {
     start: async (limits) => {
       await call.save({ ...call.state, merging: undefined });
@@ -157,6 +160,7 @@ async function startRun(
     earlier: hasUnsentReply(call) ? [...fresh.earlier, { id: call.ctx.message.id, ...reply! }] : fresh.earlier,
     call: call.callRecord(),
     isContinued: from !== null,
+    work: from === null ? undefined : workToContinue(fresh),
     startsUnchecked: isForeign || (from !== null && (fresh.pushed!.isUnchecked ?? fresh.hasPushes === true)),
   };
   const text = taskText(instructions, state);
@@ -166,7 +170,10 @@ async function startRun(
   const id = runTaskId(task) === null ? {} : { id: task };
   const hasCommittedWork = from !== null && fresh.pushed !== undefined;
   const isFollowUp = hasCommittedWork && mergesInto === undefined && state.earlier.length > 0;
-  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp }];
+  const isLaterRound = isFollowUp || mergesInto !== undefined || state.work !== undefined;
+  const forkPoint = isLaterRound ? await remote.mergeBase(from!, base.commit) : null;
+  const continues = forkPoint === null ? undefined : { ...state.work?.earlier, commit: from!, base: forkPoint };
+  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp, continues }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
   await call.save(state, notes);
@@ -179,6 +186,11 @@ async function startRun(
   );
   // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
   if (mergesInto !== undefined) live.drain();
+  await restoreTests(places, state, live.run).catch(async (error: unknown) => {
+    live.kill();
+    await live.ended;
+    throw error;
+  });
   return live;
 }
 

@@ -13,6 +13,7 @@ import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLa
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
+import type { StoredWork } from './stored-work.ts';
 
 const DECIDED_MAX = 4;
 
@@ -72,6 +73,8 @@ export interface TaskState {
   readonly bases?: readonly Tip[];
   /** The description of the finished work, which outlasts the run that did it. */
   readonly summary?: Summary | undefined;
+  /** What a later run needs in order to judge and describe that work together with its own. */
+  readonly work?: StoredWork | undefined;
   /** What every later agent has to know, such as that a person has removed files. */
   readonly notes?: readonly string[];
   /** Whether the task has merged commits that someone else pushed. */
@@ -187,6 +190,7 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
     ...(notes && { notes }),
     ...(rewrittenIn && { rewrittenIn }),
     ...(summary && { summary }),
+    ...(state.work && { work: state.work }),
     ...(earlierDecided && { earlierDecided }),
   };
 }

@@ -6,6 +6,8 @@ import type { work } from '../../core/contracts/index.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
+import { earlierRounds } from './stored-work.ts';
+import { newState, type TaskState, totalCost } from './task-state.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
@@ -31,16 +33,25 @@ export function isInterrupted(view: RunView): boolean {
   return (phase !== 'stopped' && phase !== 'finished') || (INTERRUPTIONS.has(reason) && hasWorkLeft(view));
 }
 
-/** `costMax` is the limit of the whole task. The run has only that of its last session. */
-export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
+/** `costMax` is the limit of the whole task. The run has only that of its last session. `stored` has its earlier runs. */
+export function buildVerdict(
+  view: RunView,
+  costMax: number,
+  stored: TaskState = newState(''),
+): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
-  // Take the evidence of completion from the last landed task that is not a merge, because a merge does not show that the work is
-  // complete.
+  // A merge that nobody had to edit does not show that the work is complete.
   const landed = tasks.filter((one) => one.state === 'landed');
-  const last = landed.findLast(({ merge }) => merge === undefined) ?? landed.at(-1);
-  const evidence = state === 'held' ? task.evidence : last?.evidence;
+  const last = landed.findLast((each) => each.merge === undefined || each.evidence !== undefined) ?? landed.at(-1);
+  const earlier = earlierRounds(stored);
+  // The summary differs from the last round once a person has rewritten the branch.
+  const before = earlier.at(-1)?.completion === stored.summary?.completion ? earlier.at(-1)?.evidence : undefined;
+  const evidence = state === 'held' ? task.evidence : (last?.evidence ?? before);
+  const spent = Math.max(run.spent, totalCost(stored));
+  const unknown = Object.values(stored.counted).reduce((sum, { unknownAttempts = 0 }) => sum + unknownAttempts, 0);
+  const unknownCosts = Math.max(run.unknownCosts, unknown);
   const common = {
     run: run.spec.run,
     heldChange: state === 'held' ? attempts.at(-1)!.change : null,
@@ -50,7 +61,8 @@ export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict
     ...decisionsField(tasks),
     description: pullRequestText({
       ...view,
-      run: { ...run, spec: { ...run.spec, limits: { ...run.spec.limits, shownCostMax: costMax } } },
+      earlier,
+      run: { ...run, spent, unknownCosts, spec: { ...run.spec, limits: { ...run.spec.limits, shownCostMax: costMax } } },
     }).body,
   };
   // An attempt's `said` is its agent's final message.

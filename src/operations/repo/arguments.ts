@@ -39,7 +39,13 @@ const TASK = {
   id: text,
 };
 const newTask = is.shape(TASK);
-const givenTask = is.shape({ ...TASK, attributes: is.object, inherited: is.object, isFollowUp: is.boolean });
+const givenTask = is.shape({
+  ...TASK,
+  attributes: is.object,
+  inherited: is.object,
+  isFollowUp: is.boolean,
+  continues: is.object,
+});
 const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
 const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
 const runRequest: OptionRule = (value, name) => {

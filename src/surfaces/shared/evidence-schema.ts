@@ -40,6 +40,14 @@ export const EvidenceJson = Type.Object(
       '`confirmed`: an independent reproduction passes, and screening found no reason for a hold. `verified`: a test fails without the change and passes with it. `unverified`, shown as "unproven": neither.',
       Type.Enum(['confirmed', 'verified', 'unverified']),
     ),
+    isCumulative: described(
+      "For a follow-up: the lines, hunks and mutants include the task's earlier work.",
+      Type.Optional(Type.Literal(true)),
+    ),
+    wasHeld: described(
+      "For a follow-up: screening kept the task's earlier work from being confirmed.",
+      Type.Optional(Type.Literal(true)),
+    ),
     verifiedByAuthor: described(
       'For a verified change: true if it brings the tests that verify it. Absent if 0.4.0 checked it.',
       Type.Optional(Type.Boolean()),

@@ -90,11 +90,11 @@ it('a base that a person chose stays and is the one built on, while the stack st
   for (const at of [0, 3]) edit(at, { baseRefName: 'release', body: pulls()[at].body.replace('[ ]', '[x]') });
   edit(2, { baseRefName: 'main' });
   const main = push('main', { a: 'conflict\n' });
-  await reply('a', 'echo > more');
+  await reply('a', 'echo > more; echo Added more.');
   calls();
   expect([await typed('pr', '1', 'b'), await typed('pr'), calls()]).toMatchObject([{ code: 0 }, { updated: true }, []]);
   expect(git(origin, 'branch', '--contains', main, '--list', 'skein/*')).toBe('');
-  for (const at of [0, 3]) expect(pulls()[at].body).toMatch(/^## Summary[^]*\| a\.2[^]*## Checklist\n- \[x\] Tested$/);
+  for (const at of [0, 3]) expect(pulls()[at].body).toMatch(/^## Summary[^]*Added more[^]*## Checklist\n- \[x\] Tested$/);
 
   git(origin, 'branch', '-f', 'main', 'release');
   expect((await typed('pr', '1', 'c')).pullRequests).toMatchObject([{ base: 'release' }, { base: 'main' }]);

@@ -23,14 +23,14 @@ it("publishing a run again keeps people's commits and edits, and resolves a conf
   expect(await typed('pr')).toMatchObject({ code: 0, url: 'https://example.invalid/pull/1', title: 'Task m' });
   edit(0, { title: 'WIP: Task m', body: `Mine\n\n${pulls()[0].body}` });
   const [theirs, main] = [push('skein/1', { theirs: '' }), push('main', { notes: 'one\nmain\n' })];
-  await reply('m', 'echo > more');
+  await reply('m', 'echo > more; echo Added more.');
   expect(await linkedOnBoard(top)).toEqual({ m: pulls()[0].url, 'm.2': null });
   calls();
   expect(await typed('pr', '--print')).toMatchObject({ published: false });
   expect(await typed('pr', '--no-resolve')).toMatchObject({ code: 4, what: expect.stringContaining('git push') });
   expect(calls()).toEqual([]);
-  expect(await typed('pr')).toMatchObject({ code: 0, updated: true, body: expect.stringContaining('| m.4') });
-  expect(pulls()).toMatchObject([{ title: 'WIP: Task m', body: expect.stringMatching(/^Mine[^]*\| m\.4/) }]);
+  expect(await typed('pr')).toMatchObject({ code: 0, updated: true, body: expect.stringContaining('Added more.') });
+  expect(pulls()).toMatchObject([{ title: 'WIP: Task m', body: expect.stringMatching(/^Mine[^]*Added more/) }]);
   expect([git(origin, 'rev-list', theirs, main, '^skein/1'), git(origin, 'show', 'skein/1:notes')]).toEqual([
     '',
     'one\ntask\nmain',

@@ -66,7 +66,7 @@ describe('flags', { timeout: 120_000 }, () => {
     expect(task(done, 'call').flagged).toEqual([{ kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' }]);
     expect(task(done, 'pom').needsReview).toEqual([{ kind: 'new-dependency', detail: 'pom.xml adds g:a' }]);
     expect(task(done, 'plain').flagged).toBeUndefined();
-    expect((await typed(top, 'pr', '--print')).body).toContain('- call: network-call: a.js:1 calls fetch (api.acme.io)');
+    expect((await typed(top, 'pr', '--print')).body).toContain('- Network call: a.js:1 calls fetch (api.acme.io)');
   });
 });
 

@@ -284,12 +284,12 @@ describe('land and pr', () => {
     expect([code, err]).toEqual([1, 'skein: the working tree has changes: src/a.ts\nnext:  git stash, then skein land 12\n']);
   });
 
-  test('pr prints title and body with what changed, verdicts, refusals and cost where gh is missing', async () => {
+  test('pr prints title and body with what changed, verdicts, open tasks and cost where gh is missing', async () => {
     const { out } = await skein(['pr', '12'], { ...plain, world: fleetOf({ ...stored(), publish }) }).done;
     expect(out.split('\n')[0]).toBe('fix the parser');
-    expect(out).toContain('| parse: fix the parser | claude | 1 | +14 -3 | fffffffff |');
+    expect(out).toContain('- 1 file, +14 -3');
     expect(out).toContain('- npm test: passed (412 tests passed)');
-    expect(out).toContain('- lex by claude: check failed: npm test: parse > empty input');
+    expect(out).toContain('## Not included');
     expect(out).toContain('Cost: unknown of $5.00');
     expect(out).toContain('no pull request was opened: gh is not installed\ngit push -u origin skein/12');
   });

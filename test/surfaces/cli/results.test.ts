@@ -34,19 +34,19 @@ test('the JSON and the pull request show them too, with the message as plain tex
     lastMessage: QUESTION,
   });
   const { body } = pullRequestText(run);
-  expect(body).toContain('unproven: new tests pass');
-  expect(body).toContain(`\n\`\`\`\`text\n${QUESTION}\n\`\`\`\`\n`);
+  expect(body).toContain('**Unproven**: new tests pass');
+  expect(body).toMatch(/^I added a placeholder.*\n@&#8203;ada &lt;b>Which rules/);
 });
 
-test("a pull request for one task has its description, follow-ups and cost, and refers to nothing by a user's words", () => {
+test("a pull request for one task has its explanation, follow-ups and cost, and refers to nothing by a user's words", () => {
   const parse = task('parse', 'Closes #7 for @ada at https://example.invalid', { attempts: [attempt({ cost: 250_000 })] });
   const asked = { ...parse, spec: { ...parse.spec, text: `<!-- end --> ${'x'.repeat(32_000)}` } };
-  const again = task('parse.2', 'Again', { follows: 'parse', attempts: [attempt({ cost: 500_000 })] });
+  const again = task('parse.2', 'Again', { follows: 'parse', attempts: [attempt({ cost: 500_000, said: 'Renamed it.' })] });
   const others = Array.from({ length: 1000 }, (_, at) => ({ ...asked, spec: { ...asked.spec, id: `other-${at}` } }));
   const { title, body } = pullRequestText(view([asked, ...others, again]), 'parse.2');
   expect(title).toBe(parse.spec.title);
-  expect(body).toMatch(/^## Description\n\nparse:\n\n```text\nCloses #7[^]*\| parse\.2: Again \|[^]*Cost: \$0\.75\./);
-  expect(body.replace(/```text[^]*?```/, '')).not.toMatch(/#7|@ada|:\/\/|other-/);
+  expect(body).toMatch(/^C\u200Bloses .*\n\n\*\*Update:\*\* Renamed it\.\n\n## Evidence[^]*Cost: \$0\.75\./);
+  expect(body).not.toMatch(/#7|@ada|:\/\/|other-|xxx|parse\.2|\|/);
   expect(body).not.toContain('<!--');
   expect(pullRequestText(view(others)).body.length).toBeLessThan(60_000);
 });

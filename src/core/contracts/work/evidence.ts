@@ -115,6 +115,30 @@ export interface Reproduction {
   readonly failsAt?: { readonly tree: string; readonly verdicts: BlobRef };
 }
 
+/** A reproduction as the follow-ups of its task get it. */
+export interface KeptReproduction extends Omit<Reproduction, 'failsAt'>, Pick<ReproductionResult, 'notRunByChecks'> {
+  /** The tree to which its author added the tests. */
+  readonly writtenFor: string;
+  /** Empty if the tests were committed. */
+  readonly leftOutBecause: string;
+}
+
+/** The committed work that a follow-up continues. The evidence of the follow-up is about both together. */
+export interface EarlierWork {
+  /** The id of the original task. */
+  readonly task: string;
+  /** The first commit of the run that has the work. */
+  readonly commit: string;
+  /** The commit on which the work is based. Default: the parent of `commit`. */
+  readonly base?: string;
+  readonly reproduction?: KeptReproduction | NoReproduction;
+  /** These two are absent if the work's evidence is not known. */
+  readonly label?: EvidenceLabel;
+  readonly verifiedBy?: readonly string[];
+  /** Set if screening kept the work from being confirmed. */
+  readonly wasHeld?: true;
+}
+
 export interface ReproductionResult {
   /**
    * `passes`: its tests fail without the change and pass with it. `fails`: some still fail. `missing`: there is no usable
@@ -148,6 +172,10 @@ export interface Measurements extends TestStrength {
   readonly reproduction?: ReproductionResult;
   /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
   readonly verifiedByAuthor?: boolean;
+  /** For a follow-up, set if the lines, hunks and mutants include those of the task's earlier work. */
+  readonly isCumulative?: true;
+  /** For a follow-up, set if screening kept the task's earlier work from being confirmed. */
+  readonly wasHeld?: true;
 }
 
 /** Tests that the candidate `testsOf` added and passes, but that the code of the candidate `codeOf` fails. */
@@ -202,4 +230,5 @@ export interface EvidenceRequest {
    */
   readonly depth: 'off' | 'quick' | 'full';
   readonly reproduction?: Reproduction;
+  readonly earlier?: EarlierWork;
 }

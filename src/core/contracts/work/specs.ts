@@ -7,6 +7,7 @@
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
+import type { EarlierWork } from './evidence.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
 import type { Inherited } from './results.ts';
@@ -72,6 +73,8 @@ export const TaskSpec = Type.Object(
     inherited: Type.Optional(Type.Unsafe<Inherited>({ type: 'object' })),
     /** Set if it answers a reply to committed work. `title` and `text` then describe that earlier work. */
     isFollowUp: Type.Optional(Type.Boolean()),
+    /** The committed work together with which its change is judged. */
+    continues: Type.Optional(Type.Unsafe<EarlierWork>({ type: 'object' })),
   },
   closed,
 );

@@ -7,6 +7,7 @@ import { failureText } from '../verdict/core/failure-text.ts';
 import { findRegressions } from '../verdict/core/landing-rule.ts';
 import { examineChange } from '../verdict/examine-change.ts';
 import { type ChangedCode, readChangedCode } from '../verdict/changed-code.ts';
+import { findTaskBase } from '../verdict/task-base.ts';
 import { TrialRuns } from '../verdict/trial-runs.ts';
 import { resolveGrants } from '../workspace/access.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
@@ -53,7 +54,9 @@ export function runChecks({ places, passEnv, access, say, meter, singleCheck }: 
       singleCheck === undefined
         ? baselineActivity(checks(payload.repository))(payload, io)
         : baselineOnDemand(checks(payload.repository), payload, { isNeeded: true, onStart: singleCheck.onBase }, io),
-    check: (payload, io) => {
+    check: async (given, io) => {
+      const base = await findTaskBase(places, given, io);
+      const payload = base?.isShared === false ? { ...given, evidence: { ...given.evidence!, parent: base.commit } } : given;
       const checker = checks(payload.repository);
       const { evidence } = payload;
       let code: Promise<ChangedCode> | undefined;
@@ -66,7 +69,7 @@ export function runChecks({ places, passEnv, access, say, meter, singleCheck }: 
           code = readChangedCode(places, payload, evidence.parent, specs, io);
           return (await code.catch(() => undefined))?.probe;
         },
-        examine: (accepted, onProgress) => examineChange(new TrialRuns(checker, accepted, () => code!, io), onProgress),
+        examine: (accepted, onProgress) => examineChange(new TrialRuns(checker, accepted, () => code!, io), base, onProgress),
         onBase: singleCheck?.onBase,
         onProgress: singleCheck?.onProgress,
       };

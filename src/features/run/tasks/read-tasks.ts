@@ -68,8 +68,8 @@ export async function readTasks(
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
-  for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, inherited, isFollowUp } of request.tasks ??
-    []) {
+  for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, ...earlier } of request.tasks ?? []) {
+    const { inherited, isFollowUp, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
@@ -88,7 +88,12 @@ export async function readTasks(
     const parsed = taskFromFields(fields, ids, directory);
     if (!parsed.ok) return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], parsed.problems[0]!.todo);
     list.push(
-      ...parsed.tasks.map((task) => ({ ...task, ...(inherited && { inherited }), ...(isFollowUp === true && { isFollowUp }) })),
+      ...parsed.tasks.map((task) => ({
+        ...task,
+        ...(inherited && { inherited }),
+        ...(isFollowUp === true && { isFollowUp }),
+        ...(continues && { continues: { ...continues, task: task.id } }),
+      })),
     );
   }
   return { ok: true, value: { list, notes } };

@@ -42,6 +42,7 @@ import { measureChange } from './measure-change.ts';
 import { type CheckPair, runPreviousTests } from './previous-tests.ts';
 import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
+import type { TaskBase } from './task-base.ts';
 import { type Change, type Swapped, swapTests } from './test-swap.ts';
 import { NOT_INSTALLED, type TrialRuns } from './trial-runs.ts';
 
@@ -52,21 +53,50 @@ type OnProgress = (soFar: Examined, stage: Stage) => void;
 /**
  * Returns the change's review reasons and evidence. `payload.single` is set if the tree adds exactly one change to the baseline.
  * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
+ *
+ * A follow-up has a `base`. Its review reasons are about its own diff, and its evidence is about the whole task since that base.
  */
-export async function examineChange(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {
-  const { isByAuthor = false, ...examined } = await findReasonsAndProof(runs, onProgress);
+export async function examineChange(own: TrialRuns, base: TaskBase | null, onProgress: OnProgress): Promise<Examined> {
+  const alone = { runs: own, findings: await findReasonsAndProof(own, onProgress) };
+  const { runs, findings } = (base && (await proveWholeTask(own, base, alone.findings))) ?? alone;
+  const { isByAuthor = false, ...examined } = findings;
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
   const withMeasurements = (found: work.Measurements): Examined => {
     const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
-    const measured = isVerified ? { ...found, verifiedByAuthor: isByAuthor } : found;
+    const measured: work.Measurements = {
+      ...found,
+      ...(isVerified && { verifiedByAuthor: isByAuthor }),
+      ...(base?.isShared === false && { isCumulative: true }),
+      ...(evidence.earlier?.wasHeld && { wasHeld: true }),
+    };
     // A reproduction that passes verifies a change that has no test of its own.
     const reproduced = measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
     return examined.verifiedBy.length > 0 || reproduced.length === 0
       ? { ...examined, measured }
       : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
   };
-  return withMeasurements(await measureChange(runs, evidence, (soFar) => onProgress(withMeasurements(soFar), 'verified')));
+  const onReproduced = (soFar: work.Measurements): void => onProgress(withMeasurements(soFar), 'verified');
+  return withMeasurements(await measureChange(runs, evidence, base?.commit ?? evidence.parent, onReproduced));
+}
+
+/** Adds the tests that verify the whole task to those of its follow-up. Returns null if there can be none. */
+async function proveWholeTask(
+  own: TrialRuns,
+  base: TaskBase,
+  alone: Examined,
+): Promise<{ runs: TrialRuns; findings: Examined } | null> {
+  const { verifiedBy: known, reproduction } = own.accepted.payload.evidence!.earlier!;
+  if (known?.length === 0 && (reproduction === undefined || 'missing' in reproduction)) return null;
+  // A check that verified the earlier work by its own name is one that the task had to repair.
+  const runs = await own.since(base.commit, known ?? []);
+  if (runs === null) return null;
+  const whole = await new Examination(runs, { parent: base.commit, claims: [], altersChecks: true }).run([], () => {});
+  // The tests of other tasks fail on the base too.
+  const proof = whole.verifiedBy.filter((test) => !base.isShared || known?.includes(test));
+  if (proof.length === 0) return { runs, findings: alone };
+  const verifiedBy = [...proof, ...alone.verifiedBy];
+  return { runs, findings: { ...alone, verifiedBy, isByAuthor: whole.isByAuthor === true, newTests: [] } };
 }
 
 async function findReasonsAndProof(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {

@@ -1,17 +1,20 @@
 /** Gathers the evidence about a change that has passed the checks: the result of its reproduction, and the strength of its tests. */
 import type { work } from '../../../core/contracts/index.ts';
+import { rerunReproduction } from './reproduction/rerun-reproduction.ts';
 import { tryReproduction } from './reproduction/run-reproduction.ts';
 import { measureTestStrength, NEEDS_FULL } from './strength/measure-strength.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW } from './strength/time-budget.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
-/** `onReproduced` is called once only the strength of the tests is left to measure. */
+/** The reproduction must fail on the commit `base`. `onReproduced` is called once only the strength of the tests is left to measure. */
 export async function measureChange(
   runs: TrialRuns,
   request: work.EvidenceRequest,
+  base: string,
   onReproduced: (soFar: work.Measurements) => void,
 ): Promise<work.Measurements> {
-  if (request.reproduction === undefined) {
+  const kept = request.earlier?.reproduction;
+  if (request.reproduction === undefined && kept === undefined) {
     onReproduced({ notMeasured: [] });
     return measureTestStrength(runs, request, null);
   }
@@ -21,11 +24,11 @@ export async function measureChange(
   );
   const probe = await runs.probe();
   const site = { checks: runs.checks, target: payload, baseline, unstable: runs.unstable, io: runs.io, probe };
-  const { result, ...tried } = await tryReproduction(
-    site,
-    request.reproduction,
-    await (await runs.trees()).readTreeId(request.parent),
-  );
+  const baseTree = await (await runs.trees()).readTreeId(base);
+  const { result, ...tried } =
+    kept === undefined
+      ? await tryReproduction(site, request.reproduction!, baseTree)
+      : await rerunReproduction(site, kept, baseTree);
   onReproduced({ notMeasured: [], reproduction: result });
   if (result.status !== 'fails')
     return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };

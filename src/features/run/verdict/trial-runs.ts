@@ -64,6 +64,22 @@ export class TrialRuns {
     return [...this.accepted.unstable, ...this.flaky].filter((name) => !this.#persistent.has(name));
   }
 
+  /** Returns the runs for the larger change that starts at `commit`, or null if its dependencies cannot be installed. */
+  async since(commit: string, mends: readonly string[]): Promise<TrialRuns | null> {
+    const { accepted } = this;
+    const pairs = accepted.compared.filter(({ after }) => after !== null);
+    const specs = pairs.map(({ after }) => after!.spec);
+    const tree = await (await this.trees()).readTreeId(commit);
+    const verdicts = await this.verdicts(tree, specs, { wants: () => true, blames: () => false });
+    if (verdicts === null) return null;
+    const compared = pairs.map((pair) => {
+      const before = verdicts.get(pair.after!.check);
+      return { ...pair, before: before === undefined ? null : { ...before, spec: pair.after!.spec } };
+    });
+    const payload = { ...accepted.payload, mends };
+    return new TrialRuns(this.checks, { ...accepted, payload, compared, guards: [], earlier: [] }, this.changedCode, this.io);
+  }
+
   /** Returns what records the coverage of the change, if anything does. */
   async probe(): Promise<CoverageProbe | undefined> {
     if (this.accepted.payload.evidence?.depth === 'off') return undefined;

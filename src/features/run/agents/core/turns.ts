@@ -110,7 +110,7 @@ export function usableReproduction({ reproduction }: work.TaskRecord): work.Repr
 
 /** A follow-up continues a task that has landed, and a person's edits need no agent. */
 function takesTurns(run: work.RunRecord, task: work.TaskRecord): boolean {
-  return isAssessed(run, task) && task.follows === undefined && task.edit == null;
+  return isAssessed(run, task) && task.follows === undefined && task.spec.continues === undefined && task.edit == null;
 }
 
 function newRound(run: work.RunRecord, agents: Agents, task: work.TaskRecord): work.RivalRound {

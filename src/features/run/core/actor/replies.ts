@@ -11,6 +11,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
 import { hasMerge, mergeSpec } from '../../delivery/core/merges.ts';
+import { workSoFar } from '../../verdict/core/earlier-work.ts';
 import { earlyAttempts } from '../lanes.ts';
 import { hasSecret, isActive, isBusy, isContender, hasEditsInWorkspace, lastAttempt, withAttempt } from '../records.ts';
 import type { Landing } from './landing.ts';
@@ -146,8 +147,9 @@ export class Replies {
     // Only the original commit stands for the task, so that reverting a follow-up does not make the whole task run again.
     const { identity: _original, isFollowUp: _continued, ...originalSpec } = this.#state.tasks.get(follows)!.spec;
     const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec);
+    const continues = workSoFar([...this.#state.tasks.values()].filter((each) => (each.follows ?? each.spec.id) === follows));
     // A person asked for the follow-up (`given`), and it need not repair the original task's failing check again (`mends`).
-    const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
+    const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null, continues }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
     // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.

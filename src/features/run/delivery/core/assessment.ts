@@ -82,10 +82,11 @@ export function withAssessment(run: work.RunRecord, task: work.TaskRecord, found
   const entry = task.landing!;
   const attempt = queuedAttempt(task, entry);
   const { assessment, withoutReproduction } = attempt;
-  if (assessment === undefined || found.untested !== undefined) return found;
+  const isResolution = task.merge !== undefined && found.measured !== undefined;
+  if ((assessment === undefined && !isResolution) || found.untested !== undefined) return found;
   const isReused = found.measured === undefined;
-  const verifiedBy = found.verifiedBy ?? (isReused ? assessment.verifiedBy : undefined) ?? [];
-  let measured = isReused ? assessment.measured : withMissingReproduction(found.measured, task);
+  const verifiedBy = found.verifiedBy ?? (isReused ? assessment?.verifiedBy : undefined) ?? [];
+  let measured = isReused ? assessment?.measured : withMissingReproduction(found.measured, task);
   if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined)
     measured = { ...measured, reproduction: { ...measured.reproduction, detail: withoutReproduction } };
   if (measured?.reproduction?.status === 'passes' && found.omitsTests === true)
@@ -93,6 +94,9 @@ export function withAssessment(run: work.RunRecord, task: work.TaskRecord, found
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];
   const complete = { ...found, review, verifiedBy, ...(measured === undefined ? {} : { measured }) };
   const completion = completionEvidence(attempt, complete, allowedKinds(run, task.spec));
-  const shortfalls = shortfallReasons(run.spec.evidence?.require, completion);
+  // The resolution of a merge only has to keep the label with which the work was accepted.
+  const { label = 'unverified' } = task.spec.continues ?? {};
+  const keepsLabel = isResolution && (label === 'unverified' || label === completion.evidence?.label);
+  const shortfalls = shortfallReasons(keepsLabel ? undefined : run.spec.evidence?.require, completion);
   return { ...complete, review: [...shortfalls, ...review] };
 }

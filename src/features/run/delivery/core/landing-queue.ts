@@ -26,14 +26,14 @@ type Queue = readonly work.TaskRecord[];
 /**
  * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another repaired, and
  * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
- * - the run assesses it, so that its label counts;
+ * - the run assesses it or it is a follow-up, so that its label counts;
  * - it alters checks, has review reasons or an approval, or is a merge;
  * - regenerating its derived files failed or needs review;
  * - its task has checks of its own, or it may repair a failing check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { review = [], approval } = queuedAttempt(task, task.landing!);
-  if (isAssessed(run, task)) return true;
+  if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   const { regeneration } = task.landing!;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
@@ -143,6 +143,7 @@ export function checkPayload(
   const attempt = queuedAttempt(task, entry);
   const measured = attempt.assessment?.measured;
   const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
+  const isPlainMerge = task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined);
   const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
   return {
     run: spec.run,
@@ -168,15 +169,18 @@ export function checkPayload(
       ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
       : {}),
     ...(added === undefined ? {} : { addedTests: { tests: added.tests, paths: added.paths } }),
-    ...(task.merge !== undefined || isMeasured ? {} : { evidence: evidenceRequest(run, task, entry.onto) }),
+    ...(isPlainMerge || isMeasured ? {} : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),
   };
 }
 
 /** `parent` is the commit that the task's change is applied on. */
 export function evidenceRequest(run: work.RunRecord, task: work.TaskRecord, parent: string): work.EvidenceRequest {
-  const depth = run.spec.evidence?.depth ?? (isAssessed(run, task) ? 'full' : 'quick');
+  // A resolved merge is measured as thoroughly as the work whose evidence it replaces.
+  const { merge: _merge, ...asChange } = task;
+  const earlier = task.spec.continues;
+  const depth = run.spec.evidence?.depth ?? (isAssessed(run, asChange) ? 'full' : 'quick');
   const reproduction = usableReproduction(task);
-  return { parent, depth, ...(reproduction === undefined ? {} : { reproduction }) };
+  return { parent, depth, ...(reproduction === undefined ? {} : { reproduction }), ...(earlier && { earlier }) };
 }
 
 /** Whether the dependencies of the tree that includes `task` may be fetched from the network. */

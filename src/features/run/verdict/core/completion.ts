@@ -56,7 +56,7 @@ export function completionEvidence(
   const isHeld = [...(attempt.review ?? []), ...(found?.review ?? [])].some(
     (reason) => !NOT_FROM_SCREENING.has(reason.kind) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
   );
-  return { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured, isHeld) } };
+  return { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld) } };
 }
 
 /** The label to store with an assessment. */
@@ -109,9 +109,12 @@ export function withMissingReproduction(
   { reproduction }: work.TaskRecord,
 ): work.Measurements | undefined {
   if (measured === undefined || reproduction === undefined || !('missing' in reproduction)) return measured;
-  const { author, missing, requirements } = reproduction;
+  return { ...measured, reproduction: missingResult(reproduction) };
+}
+
+export function missingResult({ author, missing, requirements }: work.NoReproduction): work.ReproductionResult {
   const listed = requirements === undefined ? {} : { requirements: untestedRequirements(requirements) };
-  return { ...measured, reproduction: { ...missingReproduction(author, missing), ...listed } };
+  return { ...missingReproduction(author, missing), ...listed };
 }
 
 export function missingReproduction(author: string, why: string): work.ReproductionResult {

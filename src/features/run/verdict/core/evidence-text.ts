@@ -8,6 +8,7 @@ const NAME_CHARS_MAX = 160;
 const REASON_CHARS_MAX = 300;
 const OUTPUT_CHARS_MAX = 4000;
 const OWN_DIRECTORY = 'a hunk or mutant was tried only against the checks whose directory holds its file';
+const COVERAGE_UNKNOWN = 'it is not known whether the tests run all of the changed code';
 /** How many items of a list are named. `brief` also leaves out why something was not measured. */
 const NAMED = { brief: 2, normal: 3, full: 10 } as const;
 
@@ -46,6 +47,19 @@ export function evidenceMarkdown(evidence: Described): string {
   const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
   const output = evidence.reproduction?.status === 'fails' ? evidence.reproduction.detail.trim() : '';
   return [...list, ...(output === '' ? [] : ['', fenced(output, OUTPUT_CHARS_MAX)])].join('\n');
+}
+
+/** Where the evidence tells the reviewer of a pull request to look, without the terms of the measurements. */
+export function reviewerLines(measured: work.Measurements | undefined): string[] {
+  if (measured === undefined) return [COVERAGE_UNKNOWN];
+  const { reproduction, hunks, notMeasured } = measured;
+  const [_result, ...caveats] = reproductionLines(reproduction, NAMED.full);
+  const isUnknown = notMeasured.some(({ what }) => what === 'lines') && notMeasured.some(({ what }) => what === 'hunks');
+  return [
+    ...caveats,
+    ...(reproduction?.correction === undefined ? [] : [correctionLines(reproduction.correction, NAMED.normal).join(' ')]),
+    ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.full), ...(isUnknown ? [COVERAGE_UNKNOWN] : [])]),
+  ];
 }
 
 function reproductionLines(reproduction: work.ReproductionResult | undefined, named: number): string[] {
@@ -206,6 +220,6 @@ function joined(items: readonly string[]): string {
   return items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`;
 }
 
-function counted(count: number, noun: string): string {
+export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -31,7 +31,7 @@ export function reproductionFeedback({ evidence }: Completion): string | null {
   if (evidence?.reproduction?.status !== 'fails') return null;
   const unmet = failingRequirements(evidence.reproduction);
   return [
-    'Your change passes the checks, but fails tests that were written independently from the task. You cannot see or edit them.',
+    'Your change passes the checks, but fails tests that were written independently from the task. You cannot change them.',
     'Fix the cause, also for similar cases. If the tests contradict the task, leave your change as it is and say why.',
     ...(unmet === '' ? [] : [`\nRequirements that are not met: ${unmet}`]),
     `\nFailing: ${evidence.reproduction.failing.join(', ')}\n\n${evidence.reproduction.detail}`,

@@ -63,7 +63,7 @@ export function findingOmittedTests(check: Check): Check {
  * Stores the file's content and returns its object id. If the file has also changed between the trees `base` and `current`,
  * usually because the fixing agent added tests to it, the lines of both sides are kept. The checks then judge the result.
  */
-async function storeMerged(
+export async function storeMerged(
   io: ActivityIo,
   options: GitOptions,
   file: ReproductionFile,

@@ -1,0 +1,124 @@
+/** A task with several rounds is judged and described as a whole, in one run and across machines. */
+import { rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { opened } from '../../features/fleet/running-fleets.ts';
+import {
+  FIX,
+  INCOMPLETE_FIX,
+  manifest,
+  OWN_TEST,
+  project,
+  REPRODUCTION,
+  scripted,
+  TASK,
+} from '../../features/run/evidence/project.ts';
+import { git } from '../../features/run/repositories.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
+import { team } from './scene.ts';
+
+const requirements = [
+  { text: 'A blank field is 0', tests: ['empty', 'spaces'] },
+  { text: 'The README says so', untestable: 'it is prose' },
+];
+const TESTS = REPRODUCTION + manifest({ requirements });
+const EXPLAINED = `${FIX}echo 'Blank text now yields 0, because \`parseInt\` gave NaN.'`;
+const RENAME = "sed -i.bak s/text/field/g parse.js; rm parse.js.bak; echo 'Renamed the parameter.'";
+const RESOLVE = "sed -i.bak '/^[<=>]\\{7\\}/d' README.md; rm README.md.bak; echo 'Kept both lines.'";
+const SLOW = 400_000;
+
+async function started(required, ...scripts) {
+  const top = project({ 'README.md': 'Parser\n' });
+  const agent = scripted(top, 'agent', ...scripts);
+  const origin = join(dirname(top), 'origin.git');
+  const commit = (file, text) => {
+    writeFileSync(join(top, file), text);
+    git(top, 'add', file);
+    git(top, 'commit', '-qm', `Edit ${file}`);
+    git(top, 'push', '-q', 'origin', 'HEAD:main');
+  };
+  git(top, 'clone', '-q', '--bare', '.', origin);
+  git(top, 'remote', 'add', 'origin', origin);
+  commit(
+    'skein.yaml',
+    `checks: [node --test]\nrequire: ${required}\nagents: { script: { command: ${agent.command}, price: 0.25 } }\n`,
+  );
+  const { coder, definition } = team(top, { base: 'main', request: { sandbox: false, evidence: 'quick', agentsMax: 1 } });
+  const app = await opened(definition);
+  const task = { task: 'ticket-1', title: 'Blank fields', text: TASK, branch: 'work', isSupervised: true };
+  const call = (more = {}) => app.call(coder.contract, { ...task, ...more });
+  return {
+    call,
+    commit,
+    reply: () => call({ reply: { text: 'One more thing', by: 'reviewer' } }),
+    loseRun: ({ run }) => rmSync(repositoryPlaces(top).runDirectory(run), { recursive: true }),
+  };
+}
+
+it(
+  'keeps the label, the requirements and the explanation through fixes, a conflict and new runs',
+  { timeout: SLOW },
+  async () => {
+    const { call, reply, commit, loseRun } = await started(
+      'confirmed',
+      TESTS,
+      EXPLAINED,
+      RENAME,
+      'echo Ours >> README.md',
+      RESOLVE,
+    );
+    const confirmed = {
+      state: 'landed',
+      confirmed: true,
+      evidence: { lines: { total: expect.any(Number) }, reproduction: { total: 2 } },
+    };
+    expect(await call()).toMatchObject(confirmed);
+    const renamed = await reply();
+    expect(renamed).toMatchObject(confirmed);
+    loseRun(renamed);
+    const documented = await reply();
+    expect(documented).toMatchObject({ ...confirmed, costUsd: 1 });
+    loseRun(documented);
+    commit('other.js', 'export const untested = () => 1;\n');
+    commit('README.md', 'Parser\nTheirs\n');
+    const merged = await call({ update: true });
+    expect(merged).toMatchObject(confirmed);
+    expect(merged.description).toMatch(
+      /^Blank text now yields 0, because `parseInt`[^]*Renamed[^]*Kept both[^]*Confirmed[^]*✓ A blank field is 0 \(2 tests\)\n- \? The README[^]*Cost: \$1\.25/,
+    );
+    expect(merged.description).not.toMatch(/ticket-1|returns NaN|other\.js|hunk|attempt|\|/);
+  },
+);
+
+it('does not confirm a follow-up that weakens, deletes or breaks the reproduction', { timeout: SLOW }, async () => {
+  const weaken = `awk '{ print } /spaces/ { print "  if (Date.now()) return;" }' blank.test.js > new; mv new blank.test.js`;
+  const { call, reply, loseRun } = await started(
+    'confirmed',
+    TESTS,
+    FIX,
+    weaken,
+    'rm blank.test.js',
+    INCOMPLETE_FIX,
+    `rm -f blank.test.js\n${INCOMPLETE_FIX}`,
+  );
+  const first = await call();
+  loseRun(first);
+  for (const reason of ['were weakened', 'were edited or removed', 'still failing: spaces']) {
+    const verdict = await reply();
+    expect(verdict).toMatchObject({ state: 'held', commit: first.commit, message: expect.stringContaining(reason) });
+    expect(verdict.evidence.label).not.toBe('confirmed');
+    expect(verdict.description).toBe(first.description);
+  }
+});
+
+it('verifies a follow-up by the test of the first round, and holds a resolution that drops it', { timeout: SLOW }, async () => {
+  const scripts = [FIX + OWN_TEST, RENAME, 'echo Ours >> README.md', `rm empty.test.js; ${RESOLVE}`];
+  const { call, reply, commit, loseRun } = await started('verified', ...scripts);
+  const { completion } = await call();
+  const renamed = await reply();
+  expect(renamed).toMatchObject({ state: 'landed', completion });
+  loseRun(renamed);
+  expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
+  commit('README.md', 'Parser\nTheirs\n');
+  expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
+});
