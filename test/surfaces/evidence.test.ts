@@ -165,7 +165,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain('\nSkein-Completion: confirmed (best of 3)\n');
     const { body } = pullRequestText(run([chosen]));
     expect(body).toContain(
-      '## Evidence\n\n**Confirmed** (best of 3). 4 independently written tests in src/parse.ts fail without the change and pass with it.\n',
+      '## Evidence\n\n**Confirmed** (best of 3). 4 independently written tests in a.test.js fail without the change and pass with it.\n',
     );
     expect(body).not.toMatch(/its tests pass already|attempt|hunk|mutant/);
     const verdict = { ...buildVerdict(run([chosen])), costUsd: 1 };

@@ -41,7 +41,7 @@ export function earlierRounds(state: State): StoredWork['rounds'] {
 export function workToContinue({ work: stored, summary }: State): StoredWork | undefined {
   const last = stored?.rounds.at(-1);
   if (last === undefined || last.completion === summary?.completion || last.notes.includes(OUTDATED)) return stored;
-  return { ...stored!, rounds: stored!.rounds.with(-1, { ...last, notes: [...last.notes, OUTDATED] }) };
+  return { ...stored!, rounds: [...stored!.rounds.slice(0, -1), { ...last, notes: [...last.notes, OUTDATED] }] };
 }
 
 /** Gives a run the files of the reproduction that its task refers to. */

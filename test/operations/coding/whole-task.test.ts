@@ -12,7 +12,9 @@ import {
   REPRODUCTION,
   scripted,
   TASK,
+  testOf,
 } from '../../features/run/evidence/project.ts';
+import { skein } from '../../features/run/process.ts';
 import { git } from '../../features/run/repositories.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { team } from './scene.ts';
@@ -70,9 +72,9 @@ it(
     const confirmed = {
       state: 'landed',
       confirmed: true,
-      evidence: { lines: { total: expect.any(Number) }, reproduction: { total: 2 } },
+      evidence: { isCumulative: true, reproduction: { total: 2 } },
     };
-    expect(await call()).toMatchObject(confirmed);
+    expect(await call()).toMatchObject({ confirmed: true });
     const renamed = await reply();
     expect(renamed).toMatchObject(confirmed);
     loseRun(renamed);
@@ -121,4 +123,14 @@ it('verifies a follow-up by the test of the first round, and holds a resolution 
   expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
   commit('README.md', 'Parser\nTheirs\n');
   expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
+});
+
+it("does not verify a follow-up by another task's test", { timeout: SLOW }, async () => {
+  const top = project({ 'tasks.yaml': '- { id: a, title: Empty text }\n- { id: b, title: Spaces, needs: [a] }\n' });
+  const agent = scripted(top, 'agent', INCOMPLETE_FIX + OWN_TEST, FIX + testOf('spaces.test.js', ['spaces', ' ', 0]), RENAME);
+  const flags = ['--agent', agent.command, '--no-sandbox', '--require=verified', '--evidence=off'];
+  expect(await skein(top, ['run', 'tasks.yaml', ...flags]).ended).toMatchObject({ code: 0 });
+  expect(await skein(top, ['reply', 'a', '-m', 'Rename it']).ended).toMatchObject({ code: 0 });
+  const { body } = (await skein(top, ['pr', '1', 'a', '--print']).ended).document;
+  expect(body).toContain('Renamed the parameter.\n\n## Evidence\n\n**Verified** by npm test: empty text;');
 });

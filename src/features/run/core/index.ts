@@ -97,7 +97,13 @@ export { readPatch } from '../verdict/core/screening/patch.ts';
 export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, testTitle } from '../verdict/core/test-names.ts';
-export { assessedEvidence, completionEvidence, ONLY_COMMENTS, missingReproduction } from '../verdict/core/completion.ts';
+export {
+  assessedEvidence,
+  completionEvidence,
+  ONLY_COMMENTS,
+  missingReproduction,
+  missingResult,
+} from '../verdict/core/completion.ts';
 export {
   differenceLines,
   type EvidenceDetail,
@@ -105,6 +111,8 @@ export {
   evidenceMarkdown,
   NOT_MEASURED,
   uncheckedLines,
+  counted,
+  reviewerLines,
 } from '../verdict/core/evidence-text.ts';
 export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
 export { hasMerge } from '../delivery/core/merges.ts';
@@ -156,3 +164,5 @@ export {
   type TaskContent,
 } from '../verdict/core/task-content.ts';
 export { listedRequirements } from '../verdict/core/evidence-text.ts';
+export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-work.ts';
+export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';

@@ -41,6 +41,11 @@ function firstRound({ spec, commit, reproduction, evidence }: work.TaskRecord): 
   if ('missing' in reproduction) return { ...start, reproduction };
   const { failsAt, ...tests } = reproduction;
   const { detail = '', notRunByChecks } = evidence?.reproduction ?? {};
-  const kept = { ...tests, writtenFor: failsAt!.tree, leftOutBecause: detail, ...(notRunByChecks && { notRunByChecks }) };
+  const kept = {
+    ...tests,
+    writtenFor: failsAt?.tree ?? `${commit}^`,
+    leftOutBecause: detail,
+    ...(notRunByChecks && { notRunByChecks }),
+  };
   return { ...start, reproduction: kept };
 }
