@@ -225,7 +225,7 @@ export function linearTickets(
         authors: [...new Set([actionAccount(issue), ...editors])],
         isActive:
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
-        ...(labels.length === 0 ? { labelledBy: '' } : activators(labels, history)),
+        ...(labels.length === 0 ? { labelledBy: '' } : activators(issue, labels, history)),
         ...(await readBlockers(issue)),
         comments: comments.map((each) => ({
           id: each.id,
@@ -299,14 +299,17 @@ export function linearTickets(
 
 /**
  * Who last added one of `labels`, and who made the issue active again after that. `history` is ordered oldest first. Linear records
- * no changes in an issue's first three minutes, so nobody can tell who added a label then.
+ * no changes in an issue's first three minutes, so a label from that time counts as the creator's.
  */
-function activators(labels: readonly { id: string }[], history: readonly Change[]): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
+function activators(
+  creation: Action,
+  labels: readonly { id: string }[],
+  history: readonly Change[],
+): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
   const labelling = history.findLastIndex(({ addedLabelIds }) => labels.some(({ id }) => addedLabelIds?.includes(id)));
-  const labeller = history[labelling];
   const reopening = history.slice(labelling + 1).findLast(isReopening);
   return {
-    labelledBy: labeller === undefined ? '' : actionAccount(labeller),
+    labelledBy: actionAccount(history[labelling] ?? creation),
     ...(reopening === undefined ? {} : { reopenedBy: actionAccount(reopening) }),
   };
 }

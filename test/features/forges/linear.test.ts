@@ -78,12 +78,15 @@ describe('Linear', () => {
     });
   });
 
-  it('does not know who added a label that the history lacks, whoever comments', async () => {
+  it('attributes a label that the history lacks to the creator, whoever comments', async () => {
     const id = linear.issue('ada', 'Title', '', ['early']);
     const tracker = await open(linear, 'early');
     const labeller = async () => (await tracker.read(id))!.labelledBy;
     for (const by of ['ada', 'eve']) linear.comment(by, id, '/skein retry');
-    expect(await labeller()).toBe('');
+    expect(await labeller()).toBe('ada@example.invalid');
+    const relayed = linear.issue('ada', 'From a customer', '', ['early']);
+    linear.issues.get(relayed).externalUserCreator = { id: 'outsider' };
+    expect((await tracker.read(relayed))!.labelledBy).toBe('');
     for (const labels of [[], ['early']]) linear.edit('eve', id, { labels });
     linear.comment('ada', id, '/skein retry');
     expect(await labeller()).toBe('eve@example.invalid');
