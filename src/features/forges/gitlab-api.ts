@@ -17,7 +17,7 @@ const UPLOAD_PATH = /^(.*)\/uploads\/([0-9a-f]{32})\/([^/]+)$/;
 /** What Skein uses of `@gitbeaker/core`: the methods of each resource. */
 interface Methods {
   Branches: 'show';
-  Commits: 'allMergeRequests' | 'allStatuses';
+  Commits: 'allMergeRequests' | 'allStatuses' | 'show';
   IssueLabelEvents: 'all';
   IssueLinks: 'all';
   IssueNotes: 'create' | 'edit';
@@ -67,6 +67,9 @@ export interface Project {
   readonly issues_access_level: string;
   readonly merge_requests_access_level: string;
   readonly squash_option: string;
+  /** `rebase_merge` is the semi-linear history. */
+  readonly merge_method: 'merge' | 'rebase_merge' | 'ff';
+  readonly only_allow_merge_if_pipeline_succeeds: boolean | null;
   /** Absent in the Free tier. */
   readonly merge_trains_enabled?: boolean;
 }
@@ -186,6 +189,15 @@ export class GitLabApi {
 
 export function isRefusal(error: unknown, statuses: readonly number[]): error is Refusal {
   return error instanceof ForgeError && statuses.includes((error as Refusal).status);
+}
+
+export function isUnknownField(error: unknown, field: string): boolean {
+  return error instanceof ForgeError && error.code === 'refused' && error.message.includes(field);
+}
+
+export function nullIfHidden(error: unknown): null {
+  if (isRefusal(error, [403, 404])) return null;
+  throw error;
 }
 
 /**

@@ -42,6 +42,9 @@ export interface Pipeline {
   readonly source: string;
   readonly status: string;
   readonly web_url: string;
+  readonly updated_at: string;
+  /** Set by Skein: whether GitLab merges only after it has succeeded. */
+  readonly isRequired?: boolean;
   readonly yaml_errors?: string | null;
 }
 
@@ -103,7 +106,7 @@ async function readNewest(api: GitLabApi, [newest, ...earlier]: readonly Pipelin
 }
 
 /** `trigger` is the job that started this pipeline, if it is a child pipeline. */
-async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): Promise<Check[]> {
+export async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): Promise<Check[]> {
   const { id, project_id: project, sha } = pipeline;
   const { Jobs, Commits } = api.rest;
   // An external pipeline has no jobs, and a project that has GitLab's own CI switched off refuses to list them.
@@ -120,6 +123,10 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
       ? job
       : { ...job, name: `${trigger.name} / ${job.name}`, allow_failure: job.allow_failure || trigger.allow_failure };
 
+  // A job that may fail counts until it ends, because the pipeline waits for it.
+  const markRequired = (check: CommitCheck): CommitCheck =>
+    pipeline.isRequired === true && check.state !== 'skipped' ? { ...check, isRequired: true } : check;
+
   // The newest attempt of a job counts, but a skipped one does not replace a result.
   const current = new Map<string, Job>();
   for (const job of all)
@@ -129,10 +136,14 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
   const checks: Check[] = [];
   for (const job of current.values()) {
     const child = job.downstream_pipeline;
-    if (child?.source === 'parent_pipeline') checks.push(...(await readPipeline(api, child, job)));
-    else {
+    // A trigger that does not wait for its child pipeline succeeds at once, and then only the trigger counts for a merge.
+    const isDetached = pipeline.isRequired === true && job.status === 'success' && child?.status !== 'success';
+    if (child?.source === 'parent_pipeline') {
+      if (isDetached) checks.push({ ...markRequired(toCheck(job, pipeline)), isTransient: true });
+      checks.push(...(await readPipeline(api, { ...child, isRequired: pipeline.isRequired === true && !isDetached }, job)));
+    } else {
       const log = jobIds.has(job.id) ? { logUrl: api.projectUrl(project, `jobs/${job.id}/trace`) } : {};
-      checks.push({ ...toCheck(job, pipeline), ...log });
+      checks.push({ ...markRequired(toCheck(job, pipeline)), ...log });
     }
   }
   // A pipeline can fail or wait without a job that does, for example because its configuration is invalid.
@@ -140,7 +151,9 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
     inherit({ ...pipeline, name: 'pipeline', allow_failure: false, description: pipeline.yaml_errors ?? null }),
   );
   const isExplained = whole.state === 'passed' || checks.some(({ state }) => CAUSES[whole.state].includes(state));
-  return isExplained ? checks : [...checks, { ...whole, name: `${whole.name} (${pipeline.ref})`, isTransient: true }];
+  return isExplained
+    ? checks
+    : [...checks, { ...markRequired(whole), name: `${whole.name} (${pipeline.ref})`, isTransient: true }];
 }
 
 function toCheck(job: Job, pipeline?: Pipeline): CommitCheck {

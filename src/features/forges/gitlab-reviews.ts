@@ -2,8 +2,7 @@
  * Turns the notes of a merge request into comments and reviews. GitLab has no review object: an approval or a request for changes
  * is a system note, and the summary that was submitted with it is an ordinary comment.
  */
-import { ForgeError } from '../../core/ports/forge-error.ts';
-import { ALL_PAGES, DEVELOPER, type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
+import { ALL_PAGES, DEVELOPER, type GitLabApi, isUnknownField, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { isOthersComment, type Note, noteAuthor, type Position, restId, toComment } from './gitlab-notes.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
 import { digest } from './markers.ts';
@@ -132,7 +131,7 @@ export class GitLabReviews {
 }
 
 function nullIfUnknown(error: unknown): null {
-  if (error instanceof ForgeError && error.code === 'refused' && error.message.includes('changeRequesters')) return null;
+  if (isUnknownField(error, 'changeRequesters')) return null;
   throw error;
 }
 

@@ -1,4 +1,5 @@
 /** Implements `Tracker` for GitLab: the issues of a project that have a given label are its tickets. */
+import { GitLabActivity, type WithActivity } from './gitlab-activity.ts';
 import { ALL_PAGES, type GitLabApi, lastEvent, type ResourceEvent, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { isOthersComment, noteAuthor, readNotes, readOwnNote, toComment, writeNote } from './gitlab-notes.ts';
 import type { Ticket, Tracker } from './types.ts';
@@ -82,14 +83,16 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
       throw error;
     });
 
-  // The list shows no blockers, and a note changes `updated_at` at most once a minute, so the cache also rereads in rotation.
-  const cache = new VersionCache<Issue & { readonly number: number }>(
-    ({ title, description, user_notes_count }) => [title, description, user_notes_count],
+  // The list shows no blockers, and a note changes `updated_at` at most once a minute. The rotation finds edits of old notes.
+  const activities = new GitLabActivity(api, 'issues');
+  const cache = new VersionCache<WithActivity<Issue>>(
+    ({ title, description, user_notes_count, activity }) => [title, description, user_notes_count, activity],
     async (issue) => {
       const ticket = await readTicket(issue);
       const blockers = ticket?.blockers ?? [];
-      return { content: ticket, isWaiting: blockers.length > 0, dependsOn: blockers.map(Number) };
+      return { content: ticket, isWaiting: false, dependsOn: blockers.map(Number) };
     },
+    { othersPerPoll: 1 },
   );
 
   return {
@@ -99,7 +102,7 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
         const filter = /^(none|any)$/i.test(label) ? {} : { labels: label };
         const issues = await rest.Issues.all<Issue[]>({ projectId: path, state: 'opened', sort: 'asc', ...filter, ...ALL_PAGES });
         const listedAtMs = api.connection.serverTimeMs;
-        const items = (await activeIssues(issues)).map((issue) => ({ ...issue, number: issue.iid }));
+        const items = await activities.attach(await activeIssues(issues));
         return new Map((await cache.poll(items, listedAtMs)).map(([{ iid }, version]) => [String(iid), version]));
       }),
     async read(id) {

@@ -1,21 +1,24 @@
 /**
  * The `ForgeClient` for GitLab: polls, reads, publishes and merges the merge requests of one project. GitLab's list shows neither
- * jobs nor reviews, so a `VersionCache` rereads merge requests, and more often those marked `isWaiting`.
+ * jobs nor reviews, so a poll adds `GitLabActivity`, and a `VersionCache` rereads the merge requests that changed.
  */
 import type { Connection } from './connection.ts';
 import { checkAccess } from './gitlab-access.ts';
+import { GitLabActivity, type WithActivity } from './gitlab-activity.ts';
 import {
   ALL_PAGES,
   type GitbeakerPackage,
   GitLabApi,
   isRefusal,
   lastEvent,
+  nullIfHidden,
   type Project,
   type ResourceEvent,
   unlessMissing,
   type User,
   userAccount,
 } from './gitlab-api.ts';
+import { GitLabBaseChecks, needsBase } from './gitlab-base-checks.ts';
 import { type Check, type Pipeline, readChecks } from './gitlab-checks.ts';
 import { type Note, readNotes, restId, withoutQuickActions, writeNote } from './gitlab-notes.ts';
 import { GitLabReviews } from './gitlab-reviews.ts';
@@ -24,11 +27,11 @@ import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts'
 import type { ForgeClient, ForgePullRequest } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
-/** For this long after a change, CI may still start or be rerun, so the merge request is polled more often. */
-const RECENT_MS = 30 * 60_000;
 /** A title that starts like this makes a merge request a draft. */
 const DRAFT_PREFIX = /^\s*(\[draft\]|\(draft\)|draft:)/i;
 const MERGE_REFUSALS = [400, 405, 406, 409, 422];
+/** The messages of refusals that name no cause. */
+const BARE_REFUSAL = /^(?:405 Method Not Allowed|Failed to merge|Branch cannot be merged)$/;
 /** The common values of `detailed_merge_status`. */
 const MERGE_BLOCKS: Readonly<Record<string, string>> = {
   ci_must_pass: 'a pipeline must succeed',
@@ -65,8 +68,15 @@ interface ListedMergeRequest extends Readonly<
 interface MergeRequest extends ListedMergeRequest {
   /** Absent if the token cannot read pipelines. After a push it is still that of an earlier commit. */
   readonly head_pipeline?: Pipeline | null;
+  readonly diff_refs?: { readonly base_sha: string | null } | null;
   readonly merge_error: string | null;
   readonly user: { readonly can_merge: boolean };
+}
+
+/** A listed merge request, with what else its poll has read. */
+interface PolledMergeRequest extends WithActivity<ListedMergeRequest> {
+  readonly project: Project;
+  readonly basePipelines: unknown;
 }
 
 export function openGitLab(
@@ -78,15 +88,20 @@ export function openGitLab(
   const api = new GitLabApi(sdk, connection, server, path);
   const { rest } = api;
   const reviews = new GitLabReviews(api);
-  const caches = new Map<string, VersionCache<ListedMergeRequest & { readonly number: number }>>();
-  /** The project's settings at the latest poll, which all reads of that poll share. */
-  let polledProject: Project;
+  const activities = new GitLabActivity(api, 'mergeRequests');
+  const baseChecks = new GitLabBaseChecks(api);
+  const caches = new Map<string, VersionCache<PolledMergeRequest>>();
+  /** The open merge requests whose version depends on the pipelines of their base. */
+  const comparedWithBase = new Set<number>();
   const get = (iid: number): Promise<MergeRequest> => rest.MergeRequests.show(path, iid);
   const list = (filter: object): Promise<ListedMergeRequest[]> =>
     rest.MergeRequests.all({ projectId: path, sort: 'asc', ...filter, ...ALL_PAGES });
   const isFromFork = (request: ListedMergeRequest): boolean => request.source_project_id !== request.target_project_id;
 
-  async function readDetails(request: MergeRequest): Promise<{ notes: Note[]; checks: Check[] }> {
+  async function readDetails(
+    request: MergeRequest,
+    isRequired = false,
+  ): Promise<{ notes: Note[]; checks: Check[]; lacksPipeline?: boolean }> {
     // GraphQL has a head pipeline only if it belongs to the current commit.
     type Current = { diffHeadSha: string | null; headPipeline: { id: string } | null };
     const { notes, item } = await readNotes(api, 'mergeRequest', request.iid, 'diffHeadSha headPipeline { id }');
@@ -94,7 +109,8 @@ export function openGitLab(
     if (sha === null || pipeline === undefined) return { notes, checks: [] };
     const { diffHeadSha, headPipeline } = item as Current;
     const isCurrent = diffHeadSha === sha && restId(headPipeline?.id ?? '') === String(pipeline?.id);
-    return { notes, checks: await readChecks(api, request, sha, isCurrent ? pipeline : null) };
+    const checks = await readChecks(api, request, sha, isCurrent ? { ...pipeline!, isRequired } : null);
+    return { notes, checks, lacksPipeline: isRequired && !isCurrent };
   }
 
   async function isInTrain({ iid, state, merge_when_pipeline_succeeds: isAutomatic }: MergeRequest): Promise<boolean> {
@@ -107,7 +123,7 @@ export function openGitLab(
 
   async function toPullRequest(request: MergeRequest, project: Project): Promise<ForgePullRequest> {
     const { iid, state, merge_status: status } = request;
-    const { notes, checks } = await readDetails(request);
+    const { notes, checks, lacksPipeline } = await readDetails(request, project.only_allow_merge_if_pipeline_succeeds === true);
     const events = await rest.MergeRequestStateEvents.all<ResourceEvent[]>(path, iid, ALL_PAGES);
     const reopened = lastEvent(events, (event) => event.state === 'reopened');
     // A merge request whose branch is missing or has no commits cannot be merged either.
@@ -122,28 +138,49 @@ export function openGitLab(
       ...(reopened === undefined ? {} : { reopenedBy: userAccount(reopened.user) }),
       ...(project.merge_trains_enabled === true && { mergeQueue: (await isInTrain(request)) ? 'queued' : 'required' }),
       hasConflict: hasConflict || (status === 'can_be_merged' ? false : null),
-      checks: checks.map(({ logUrl: _logUrl, ...check }) => check),
+      checks: await baseChecks.compare(
+        request,
+        checks.map(({ logUrl: _logUrl, ...check }) => check),
+      ),
+      ...(lacksPipeline === true && { missingChecks: ['pipeline'] }),
+      // Squashing leaves no merge commit of the branch in the history.
+      ...(['ff', 'rebase_merge'].includes(project.merge_method) && !request.squash_on_merge && { mergesByRebase: true }),
       comments: await reviews.comments(iid, notes),
     };
   }
 
-  const createCache = (): VersionCache<ListedMergeRequest & { readonly number: number }> =>
+  const createCache = (): VersionCache<PolledMergeRequest> =>
     new VersionCache(
-      (each) => [
-        [each.sha, each.target_branch, each.merge_status, each.detailed_merge_status, each.user_notes_count],
-        [each.merge_when_pipeline_succeeds, polledProject.merge_trains_enabled],
+      ({ project, ...each }) => [
+        [each.sha, each.target_branch, each.merge_status, each.detailed_merge_status, each.user_notes_count, each.activity],
+        [each.merge_when_pipeline_succeeds, each.squash_on_merge, comparedWithBase.has(each.iid) && each.basePipelines],
+        [project.merge_trains_enabled, project.merge_method, project.only_allow_merge_if_pipeline_succeeds],
       ],
-      async ({ iid, updated_at }) => {
+      async ({ iid, project, merge_status: status }) => {
         // Fetching a single merge request also makes GitLab check it for conflicts.
         const request = await unlessMissing(get(iid));
-        const content = request && (await toPullRequest(request, polledProject));
-        const isWaiting =
-          content?.hasConflict === null ||
-          content?.checks.some(({ state }) => state === 'pending') === true ||
-          connection.serverTimeMs - Date.parse(updated_at) < RECENT_MS;
-        return { content, isWaiting };
+        const content = request && (await toPullRequest(request, project));
+        if (content?.checks.some(needsBase) === true) comparedWithBase.add(iid);
+        else comparedWithBase.delete(iid);
+        // If the base moves again before the next poll, the list shows the same unchecked status.
+        return { content, isWaiting: content?.hasConflict === null || request?.merge_status !== status };
       },
+      // The rotation finds the rest, such as an edit of an old note or a reviewer's new role.
+      { othersPerPoll: 1 },
     );
+
+  async function toPolled(requests: readonly ListedMergeRequest[]): Promise<PolledMergeRequest[]> {
+    if (requests.length === 0) return [];
+    const project = await api.project();
+    const bases = new Map<string, Pipeline[]>();
+    for (const ref of new Set(requests.map((request) => request.target_branch)))
+      bases.set(ref, await baseChecks.pipelines({ ref }));
+    return (await activities.attach(requests)).map((each) => ({
+      ...each,
+      project,
+      basePipelines: bases.get(each.target_branch),
+    }));
+  }
 
   /** Merges or enqueues with `send`. Returns null if `isDone` afterwards, and otherwise the reason. */
   async function submit(
@@ -169,8 +206,11 @@ export function openGitLab(
     const after = await get(iid);
     if (after.state === 'merged' || (after.sha === head && (await isDone(after)))) return null;
     const status = after.detailed_merge_status;
-    if (status !== 'mergeable') return MERGE_BLOCKS[status] ?? `its merge status is "${status.replaceAll('_', ' ')}"`;
-    return [refusal, after.merge_error].filter(Boolean).join(': ') || 'GitLab has not merged it';
+    if (status === 'mergeable') return [refusal, after.merge_error].filter(Boolean).join(': ') || 'GitLab has not merged it';
+    const block = MERGE_BLOCKS[status] ?? `its merge status is "${status.replaceAll('_', ' ')}"`;
+    // GitLab keeps the error of an earlier attempt.
+    const messages = [refusal?.replace(BARE_REFUSAL, ''), after.merge_error !== before.merge_error && after.merge_error];
+    return [block, ...messages].filter(Boolean).join(': ');
   }
 
   // Quick actions are also removed here, because a description has parts that do not come from the draft's body.
@@ -237,12 +277,12 @@ export function openGitLab(
         const account = await api.account();
         const open = await list({ state: 'opened' });
         const listedAtMs = connection.serverTimeMs;
-        const own = open
-          .filter((each) => each.source_branch.startsWith(prefix) && (!isFromFork(each) || userAccount(each.author) === account))
-          .map((each) => ({ ...each, number: each.iid }));
-        if (own.length > 0) polledProject = await api.project();
+        const own = open.filter(
+          (each) => each.source_branch.startsWith(prefix) && (!isFromFork(each) || userAccount(each.author) === account),
+        );
+        for (const iid of comparedWithBase) if (!open.some((each) => each.iid === iid)) comparedWithBase.delete(iid);
         if (!caches.has(prefix)) caches.set(prefix, createCache());
-        const versions = await caches.get(prefix)!.poll(own, listedAtMs);
+        const versions = await caches.get(prefix)!.poll(await toPolled(own), listedAtMs);
         return versionsByBranch(versions.map(([request, version]) => [request.source_branch, version]));
       }),
     async log(head, name) {
@@ -275,9 +315,4 @@ export function openGitLab(
       if (await isQueued()) throw connection.error('refused', `did not remove merge request ${iid} from its merge train`);
     },
   };
-}
-
-function nullIfHidden(error: unknown): null {
-  if (isRefusal(error, [403, 404])) return null;
-  throw error;
 }

@@ -38,10 +38,16 @@ export class VersionCache<Item extends Listed> {
   readonly #entries = new Map<number, Entry>();
   readonly #fingerprint: (item: Item) => unknown;
   readonly #read: (item: Item) => Promise<ReadResult>;
+  readonly #othersPerPoll: number;
 
-  constructor(fingerprint: (item: Item) => unknown, read: (item: Item) => Promise<ReadResult>) {
+  constructor(
+    fingerprint: (item: Item) => unknown,
+    read: (item: Item) => Promise<ReadResult>,
+    { othersPerPoll = OTHERS_PER_POLL }: { readonly othersPerPoll?: number } = {},
+  ) {
     this.#fingerprint = fingerprint;
     this.#read = read;
+    this.#othersPerPoll = othersPerPoll;
   }
 
   /** Returns the version of each listed item. `nowMs` is the server's time. What was read before a failure stays cached. */
@@ -55,7 +61,7 @@ export class VersionCache<Item extends Listed> {
       const item = listed.get(number);
       if (item === undefined) this.#entries.delete(number);
       else if (entry.stamp !== stamp(item, entry.dependsOn)) toRead.push(item);
-      else if (entry.isWaiting ? waiting++ < WAITING_PER_POLL : others++ < OTHERS_PER_POLL) toRead.push(item);
+      else if (entry.isWaiting ? waiting++ < WAITING_PER_POLL : others++ < this.#othersPerPoll) toRead.push(item);
     }
     const readNextItems = async (): Promise<void> => {
       for (let item = toRead.shift(); item !== undefined; item = toRead.shift()) {

@@ -189,7 +189,7 @@ export class GitLabProject {
    * pipeline that runs on the result of the merge.
    */
   pipeline(fields: { sha: string; status: string; sourceSha?: string }, jobs: object[] = []) {
-    const pipeline = { id: ++this.#serial, ref: 'main', source: 'push', ...fields, statuses: [] };
+    const pipeline = { id: ++this.#serial, ref: 'main', source: 'push', ...fields, statuses: [], updated_at: this.now() };
     pipeline.jobs = jobs.map((job) => ({ id: ++this.#serial, allow_failure: false, ...job }));
     this.pipelines.push(pipeline);
     for (const request of this.requests.values())
@@ -199,11 +199,19 @@ export class GitLabProject {
 
   /** Reports an external status, which joins the commit's newest pipeline or gets one of its own. */
   status(sha: string, name: string, status: string, description: string | null = null): void {
-    const pipeline = this.pipelines.findLast((each) => each.sha === sha) ?? this.pipeline({ sha, source: 'external', status });
+    const pipeline =
+      this.pipelines.findLast((each) => each.sha === sha) ??
+      this.pipeline({
+        sha,
+        ref: [...this.branches()].find(([, commit]) => commit === sha)?.[0] ?? '',
+        source: 'external',
+        status,
+      });
     const entry = { id: ++this.#serial, name, status, description, allow_failure: false, target_url: null };
     // An unfinished status is updated. A finished one is kept as a retried attempt.
     pipeline.statuses = pipeline.statuses.filter((each) => each.name !== name || each.status !== 'pending').concat(entry);
     const all = latestAttempts([...pipeline.statuses, ...pipeline.jobs]).map((each) => each.status);
+    pipeline.updated_at = this.now();
     pipeline.status = ['pending', 'failed', 'canceled', 'success', 'skipped'].find((each) => all.includes(each));
   }
 

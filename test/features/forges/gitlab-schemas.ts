@@ -54,7 +54,7 @@ export function checkGraphqlSchema(schema: GraphQLSchema): string[] {
     Object.values(type.getFields()).flatMap((field) => {
       // A field with arguments has a section of its own. The arguments of every connection are described once.
       const own = section(`${type.name}.${field.name}`);
-      const args = field.args.filter(({ name }) => name !== 'first' && name !== 'after');
+      const args = field.args.filter(({ name }) => !['first', 'last', 'after'].includes(name));
       const isListed = own.includes(`Returns [\`${field.type}\`]`) || hasRow(section(type.name), field);
       return isListed && args.every((each) => hasRow(own, each)) ? [] : `${type.name}.${field.name}`;
     }),

@@ -5,20 +5,30 @@
 import { buildSchema, type GraphQLSchema } from 'graphql';
 import { FORK_ID, GitLabProject, latestAttempts, PATH, PROJECT_ID, user } from './gitlab-project.ts';
 import { checkExchange, hasGitLabSchemas } from './gitlab-schemas.ts';
-import { GraphqlService, listen, type LocalServer, sendJson } from './local-server.ts';
+import { fieldsOf, GraphqlService, listen, type LocalServer, sendJson } from './local-server.ts';
 
 export const PREFIX = '/tools/gitlab';
 export const SCHEMA: GraphQLSchema = buildSchema(`
   scalar Time scalar NoteID scalar UserID scalar DiscussionID
   type Query { project(fullPath: ID!): Project }
-  type Project { issue(iid: String): Issue, mergeRequest(iid: String!): MergeRequest }
-  type Issue { notes(first: Int, after: String): NoteConnection! }
+  scalar JobID scalar PipelineStatusEnum scalar CiJobStatus
+  type Project {
+    issue(iid: String): Issue, issues(iids: [String!], first: Int): IssueConnection
+    mergeRequest(iid: String!): MergeRequest, mergeRequests(iids: [String!], first: Int): MergeRequestConnection
+  }
+  type IssueConnection { nodes: [Issue] }
+  type MergeRequestConnection { nodes: [MergeRequest] }
+  type Issue { iid: String!, blockedByCount: Int, notes(first: Int, last: Int, after: String): NoteConnection! }
   type MergeRequest {
-    notes(first: Int, after: String): NoteConnection!, diffHeadSha: String, headPipeline: Pipeline, autoMergeStrategy: String
+    iid: String!, approvedBy(first: Int): UserCoreConnection, pipelines(first: Int): PipelineConnection
+    notes(first: Int, last: Int, after: String): NoteConnection!, diffHeadSha: String, headPipeline: Pipeline, autoMergeStrategy: String
     changeRequesters(first: Int, after: String): UserCoreConnection
   }
   type UserCoreConnection { nodes: [UserCore], pageInfo: PageInfo! }
-  type Pipeline { id: ID! }
+  type Pipeline { id: ID!, status: PipelineStatusEnum!, jobs(first: Int): CiJobConnection, downstream(first: Int): PipelineConnection }
+  type PipelineConnection { nodes: [Pipeline] }
+  type CiJobConnection { nodes: [CiJob] }
+  type CiJob { id: JobID, status: CiJobStatus }
   type NoteConnection { nodes: [Note], pageInfo: PageInfo! }
   type PageInfo { hasNextPage: Boolean!, endCursor: String }
   type Note {
@@ -55,6 +65,14 @@ function fail(status: number, message: unknown): never {
   throw new HttpError(status, message);
 }
 
+/** GitLab's complexity score, as if every list had a resolver: 1 a field, and 1 % more for each node, or 5 % with `iids`. */
+function complexity(selections): number {
+  return fieldsOf(selections).reduce((sum, { field, size = 0 }) => {
+    const share = field.arguments.some(({ name }) => name.value === 'iids') ? 0.05 : 0.01;
+    return sum + Math.floor((1 + complexity(field.selectionSet)) * (1 + size * share));
+  }, 0);
+}
+
 export async function startGitLab(files?: Record<string, string>): Promise<GitLabServer> {
   const project = new GitLabProject(files);
   const [violations, requested]: string[][] = [[], []];
@@ -87,8 +105,9 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     confidential: item.confidential ?? false,
     references: { full: `${PATH}#${item.iid}` },
   });
-  const showPipeline = ({ id, sha, ref, source, status }) => ({
+  const showPipeline = ({ id, sha, ref, source, status, updated_at }) => ({
     id,
+    updated_at,
     project_id: PROJECT_ID,
     sha,
     ref,
@@ -131,6 +150,7 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   const showRequest = (item, by: string) => ({
     ...listRequest(Object.assign(item, { checked: item.sha + item.baseSha })),
     head_pipeline: item.pipeline ? { ...showPipeline(item.pipeline), yaml_errors: item.pipeline.yaml_errors ?? null } : null,
+    diff_refs: { base_sha: item.pipeline ? project.git(['merge-base', item.baseSha, item.sha]) : null },
     merge_error: null,
     user: { can_merge: canMerge(by) },
   });
@@ -146,7 +166,8 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   });
   const expectMergeable = (item, sha: string, by: string, status: number): void => {
     if (!canMerge(by)) fail(401, '401 Unauthorized');
-    if (mergeStatus(item) !== 'mergeable') fail(status, status === 405 ? '405 Method Not Allowed' : 'Failed to merge');
+    if (mergeStatus(item) !== 'mergeable')
+      fail(status, item.refusal ?? (status === 405 ? '405 Method Not Allowed' : 'Failed to merge'));
     if (sha !== item.sha) fail(409, `SHA does not match HEAD of source branch: ${item.sha}`);
   };
 
@@ -251,9 +272,12 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
         ...pipeline(pipeline_id).jobs.map(({ id, name, status, allow_failure }) => ({ id, name, status, allow_failure })),
         ...pipeline(pipeline_id).statuses,
       ]),
-    'GET /projects/{id}/pipelines': (_, { sha }) =>
+    'GET /projects/{id}/repository/commits/{sha}': ([, sha]) => ({
+      parent_ids: (project.git(['log', '-1', '--format=%P', sha]) ?? fail(404, '404 Commit Not Found')).split(' '),
+    }),
+    'GET /projects/{id}/pipelines': (_, { sha, ref }) =>
       project.pipelines
-        .filter((each) => each.sha === sha && each.source !== 'parent_pipeline')
+        .filter((each) => each.sha === (sha ?? each.sha) && each.ref === (ref ?? each.ref) && each.source !== 'parent_pipeline')
         .map(showPipeline)
         .toReversed(),
     'GET /projects/{id}/pipelines/{pipeline_id}/jobs': ([, id], { include_retried }) =>
@@ -273,17 +297,29 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
 
   const graphqlUser = (name?: string) =>
     name === undefined ? null : { ...user(name), id: `gid://gitlab/User/${user(name).id}` };
+  const graphqlPipeline = ({ id, status, jobs = [], statuses = [] }) => ({
+    id: `gid://gitlab/Ci::Pipeline/${id}`,
+    status,
+    jobs: [...jobs, ...statuses].toSorted((a, b) => b.id - a.id),
+    downstream: jobs.flatMap((job) => job.downstream_pipeline ?? []).map(graphqlPipeline),
+  });
   const graphqlItem = (item) =>
     item === undefined
       ? null
       : {
+          iid: String(item.iid),
+          blockedByCount: () => item.blockers.filter(({ state }) => state === 'opened').length,
+          approvedBy: () => item.approvals.map((approval) => approval.user),
+          pipelines: () =>
+            project.pipelines
+              .filter(({ ref }) => ref === item.source || ref.startsWith(`refs/merge-requests/${item.iid}/`))
+              .map(graphqlPipeline)
+              .toReversed(),
           diffHeadSha: item.sha ?? null,
           autoMergeStrategy: item.autoMerge ?? null,
           changeRequesters: instance.edition === 'paid' ? Array.from(item.requesters ?? [], graphqlUser) : null,
           headPipeline:
-            item.pipeline && (item.pipeline.sourceSha ?? item.pipeline.sha) === item.sha
-              ? { id: `gid://gitlab/Ci::Pipeline/${item.pipeline.id}` }
-              : null,
+            item.pipeline && (item.pipeline.sourceSha ?? item.pipeline.sha) === item.sha ? graphqlPipeline(item.pipeline) : null,
           notes: item.notes.map((note) => ({
             id: `gid://gitlab/${note.position ? 'DiffNote' : 'Note'}/${note.id}`,
             body: note.body,
@@ -300,6 +336,8 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
           })),
         };
   const items = {
+    issues: ({ iids }) => iids.flatMap((iid) => items.issue({ iid }) ?? []),
+    mergeRequests: ({ iids }) => iids.flatMap((iid) => items.mergeRequest({ iid }) ?? []),
     issue: ({ iid }) => graphqlItem(project.issues.get(Number(iid))),
     mergeRequest: ({ iid }) => graphqlItem(project.requests.get(Number(iid))),
   };
@@ -311,11 +349,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     const parameters = text === '' ? Object.fromEntries(url.searchParams) : JSON.parse(text);
     if (url.pathname === `${PREFIX}/api/graphql`) {
       requested.push('graphql');
-      graphql.check(parameters.query);
-      if (instance.edition === 'community' && parameters.query.includes('changeRequesters'))
-        return sendJson(response, 200, {
-          errors: [{ message: "Field 'changeRequesters' doesn't exist on type 'MergeRequest'" }],
-        });
+      if (complexity(graphql.check(parameters.query)) > 250) violations.push(`too complex: ${parameters.query}`);
+      const [paidField] = /changeRequesters|blockedByCount/.exec(parameters.query) ?? [];
+      if (instance.edition === 'community' && paidField !== undefined)
+        return sendJson(response, 200, { errors: [{ message: `Field '${paidField}' doesn't exist on this type` }] });
       const root = { project: ({ fullPath }) => (fullPath === PATH ? items : null) };
       return sendJson(response, 200, await graphql.run(parameters.query, parameters.variables, root, by));
     }

@@ -348,6 +348,8 @@ describe('GitLab', () => {
   it('says why it cannot merge, and does not take a missing right for a bad token', async () => {
     const item = Object.assign(await publish(), { block: 'discussions_not_resolved' });
     expect(await forge.merge(item.iid, head)).toBe('all threads must be resolved');
+    item.refusal = 'Commit message does not follow the pattern';
+    expect(await forge.merge(item.iid, head)).toBe(`all threads must be resolved: ${item.refusal}`);
     const developer = await open(gitlab.url, { GITLAB_TOKEN: gitlab.token('bob') });
     expect(await developer.merge(item.iid, head)).toBe('bob is not allowed to merge into main');
   });
@@ -406,8 +408,8 @@ describe('GitLab', () => {
     await tracker.versions();
     const before = gitlab.requested.length;
     expect((await tracker.versions()).size).toBe(40);
-    expect(gitlab.requested.length - before).toBe(1 + 10 * 4);
-    expect(forge.minimumIntervalMs()).toBe(Math.round((41 / (0.08 * 2000)) * 60_000));
+    expect(gitlab.requested.length - before).toBe(2 + 4);
+    expect(forge.minimumIntervalMs()).toBe(Math.round((6 / (0.08 * 2000)) * 60_000));
   });
 });
 
