@@ -141,7 +141,16 @@ async function withClient<T>(use: (connection: Connection) => Promise<T>): Promi
   // Servers other than AWS usually have no host name per bucket, and often no regions.
   const customEndpoint =
     (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
-  const client = new base.S3Client({ ...customEndpoint, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
+  const { createProxyAgent } = await import('../runtime/embedded/proxy/clients.ts');
+  const httpAgent = createProxyAgent('http:', { keepAlive: true });
+  const httpsAgent = createProxyAgent('https:', { keepAlive: true });
+  const requestHandler = {
+    connectionTimeout: 10_000,
+    socketTimeout: 120_000,
+    ...(httpAgent && httpsAgent && { httpAgent, httpsAgent }),
+  };
+  // The header `Expect` would force a tunnel for plain HTTP.
+  const client = new base.S3Client({ ...customEndpoint, requestHandler, ...(httpAgent && { expectContinueHeader: false }) });
   try {
     return await use({ sdk: { ...base, Upload }, client });
   } finally {

@@ -87,3 +87,5 @@ export type {
   HedgeOptions,
 } from './gather-types.ts';
 export { compareRelease } from './release.ts';
+// Import the code from its file, so that a start without a proxy does not load it.
+export type { followProxyVariables } from './proxy.ts';

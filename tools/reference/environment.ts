@@ -144,6 +144,35 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    title: 'Proxies',
+    introduction: [
+      'With `HTTPS_PROXY=http://proxy.example.com:3128`, the CLI sends its HTTP and WebSocket calls through that proxy: forges and trackers, models, downloads, webhooks, external agents, traces, S3, Vault and OIDC, and `fetch` in the code of a fleet or mesh.',
+      '',
+      '- Loopback, Unix sockets, PostgreSQL, NATS, Kafka and Redis are never proxied.',
+      '- The proxy is `http://` or `https://`, with an optional `USER:PASSWORD@` for Basic authentication. Percent-encode special characters in the password. Any other value, such as a SOCKS URL, fails the calls that need it.',
+      "- Git and agents get the same variables, with loopback added to `NO_PROXY`. Git trusts the system's certificates or `http.sslCAInfo`, not `NODE_EXTRA_CA_CERTS`.",
+      '- As a library, Skein leaves the settings of your process alone. Set `NODE_USE_ENV_PROXY=1` there, which needs Node 22.21.',
+    ].join('\n'),
+    variables: [
+      [
+        'https_proxy HTTPS_PROXY',
+        'The proxy for `https:` and `wss:`. The lower-case name takes precedence',
+        'the proxy for `http:`',
+      ],
+      ['http_proxy HTTP_PROXY', 'The proxy for `http:` and `ws:`', 'none'],
+      [
+        'no_proxy NO_PROXY',
+        'Comma-separated hosts to reach directly: a name, which includes its subdomains, or an address, with an optional `:PORT`; a CIDR block; or `*` for all. Both lists apply',
+        'none',
+      ],
+      [
+        'NODE_EXTRA_CA_CERTS',
+        'A PEM file with further certificate authorities, such as that of a proxy that inspects TLS',
+        'none',
+      ],
+    ],
+  },
+  {
     title: 'Tracing',
     introduction: '[Tracing](tracing.md#configure-tracing) lists the other standard `OTEL_*` variables.',
     variables: [

@@ -92,6 +92,7 @@ export const LONG: readonly string[] = [
   'test/features/run/task-list.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
   'test/surfaces/http/user-{page,token*}.test.ts',
+  'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 

@@ -2,6 +2,8 @@
  * Exports the spans of a command over OTLP/HTTP when the standard `OTEL_*` variables ask for it. Those variables are often set for
  * other programs, so a problem with them is a warning and never stops the command.
  */
+import { readFileSync } from 'node:fs';
+import type { Agent } from 'node:http';
 import { hostname } from 'node:os';
 import type * as Sdk from '@opentelemetry/sdk-trace';
 import { errorMessage } from '../../core/kernel/index.ts';
@@ -37,6 +39,24 @@ export async function startTraceExport(resource: Attributes, warn: Warn): Promis
     );
     clearTimeout(timer);
   };
+}
+
+/** A custom agent replaces the exporter's own, so it needs the certificates that the exporter would read. */
+async function proxyOptions(): Promise<{ httpAgentOptions?: (protocol: string) => Agent }> {
+  const { createProxyAgent } = await import('../../runtime/embedded/proxy/clients.ts');
+  const plain = createProxyAgent('http:', { keepAlive: true });
+  if (plain === undefined) return {};
+  const read = (name: string): Buffer | undefined => {
+    const path = variable(`EXPORTER_OTLP_TRACES_${name}`) ?? variable(`EXPORTER_OTLP_${name}`);
+    return path === undefined ? undefined : readFileSync(path);
+  };
+  const secure = createProxyAgent('https:', {
+    keepAlive: true,
+    ca: read('CERTIFICATE'),
+    cert: read('CLIENT_CERTIFICATE'),
+    key: read('CLIENT_KEY'),
+  })!;
+  return { httpAgentOptions: (protocol) => (protocol === 'https:' ? secure : plain) };
 }
 
 /** Whether the variables request an export. Throws if they name an exporter, a protocol or an endpoint that is not supported. */
@@ -81,7 +101,7 @@ async function registerProvider(defaults: Attributes, warn: Warn): Promise<Sdk.S
     .defaultResource()
     .merge(resources.resourceFromAttributes(defaultAttributes))
     .merge(resources.detectResources({ detectors: [resources.resourceAttributesEnvDetector, resources.serviceNameEnvDetector] }));
-  const exporter = new otlp.OTLPTraceExporter();
+  const exporter = new otlp.OTLPTraceExporter(await proxyOptions());
   const processor = new sdk.BatchSpanProcessor({
     exporter,
     maxQueueSize: readCountVariable('BSP_MAX_QUEUE_SIZE', 2_048, warn),

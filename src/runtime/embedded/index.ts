@@ -216,3 +216,5 @@ export { packWrites, unpackWritesTo } from './store/packing.ts';
 export { searchFile, searchInMemory } from './store/search-file.ts';
 export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';
+// Import the code from its file, so that a start without a proxy does not load it.
+export type { createProxyAgent, followProxyVariables } from './proxy/clients.ts';

@@ -74,6 +74,8 @@ export async function start(openFleet?: OpenFleet): Promise<void> {
   // The long-running `skein watch` restarts itself with allocator settings that use less memory. Skip that for a program that
   // passes its own `openFleet`, because it has already done work that a restart would repeat.
   if (process.argv[2] === 'watch' && openFleet === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
+  if (Object.keys(process.env).some((name) => /^https?_proxy$/i.test(name)))
+    (await import('../../platform/proxy.ts')).followProxyVariables();
   const surface = processSurface(openFleet);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
     (await import('./young-generation.ts')).limitYoungGeneration();

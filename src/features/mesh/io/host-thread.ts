@@ -8,7 +8,7 @@
  * hub is in the parent.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+import { getEnvironmentData, type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { host as between, mesh } from '../../../core/contracts/index.ts';
 import { base64, idSource } from '../../../core/kernel/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
@@ -115,6 +115,7 @@ const me = meshAddress(start.index);
 const now = (): number => machineMs() + start.ahead[0]!;
 schemaLibrary(); // load it now, so that the first message does not wait for it
 const { crypto } = await openCrypto();
+if (getEnvironmentData('skein.proxy')) (await import('../../../runtime/embedded/proxy/clients.ts')).followProxyVariables();
 const work = await loadWork(start.work, (agent) => start.classOf[agent]!, me);
 const ids = idSource(start.admitted.host, start.incarnation);
 const startedAt = now();

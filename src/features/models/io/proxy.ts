@@ -10,6 +10,7 @@ import type { inference } from '../contracts/index.ts';
 import { handleHealthRequest, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
 import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
 import { formatPrometheus, type Metrics } from '../../../runtime/embedded/metrics.ts';
+import { createProxyAgent } from '../../../runtime/embedded/proxy/clients.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
 import { type BudgetedRouting, KvAdmission, type KvOptions } from './kv-admission.ts';
 import { fetchModels, mergeModels, pickModel, toHeaders } from './models.ts';
@@ -327,7 +328,7 @@ class ProxyServer {
     const outgoing = send(routeUrl(server, call.path), {
       method: 'POST',
       headers,
-      agent: false,
+      agent: createProxyAgent(server.protocol) ?? false,
     });
     call.cut = (why) => void outgoing.destroy(new Error(why));
     outgoing.on('error', (error: NodeJS.ErrnoException) =>

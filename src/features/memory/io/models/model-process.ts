@@ -6,6 +6,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join } from 'node:path';
 import { errorMessage } from '../../../../core/kernel/index.ts';
+import { followProxyVariables } from '../../../../runtime/embedded/proxy/clients.ts';
 import { download, reportsDamage } from './download.ts';
 import type { ModelMessage, ModelRequest } from './local-models.ts';
 
@@ -34,6 +35,7 @@ const models = new Map<string, Promise<Model>>();
 /** The models that were downloaded again because they were damaged. Once is enough to tell that the hub's copy is damaged too. */
 const repaired = new Set<string>();
 
+followProxyVariables();
 // Exit at once when the parent is gone. A running download would delay a normal exit, and the next process continues it.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
 // Ignore Ctrl-C, which reaches the whole process group, because the parent may still need this process.

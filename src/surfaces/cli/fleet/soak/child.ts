@@ -16,6 +16,7 @@ import type {
 import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
+import { followProxyVariables } from '../../../../platform/proxy.ts';
 import { loadFleet } from '../load.ts';
 import { sampleInputs } from '../sample-inputs.ts';
 import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
@@ -31,6 +32,7 @@ process.on('disconnect', () => process.exit(1));
 process.on('unhandledRejection', (error) =>
   process.stderr.write(`a promise that nothing awaits was rejected: ${errorMessage(error)}\n`),
 );
+followProxyVariables();
 const started = await start(JSON.parse(process.argv[2]!) as SoakTarget);
 sendToParent(started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem });
 
