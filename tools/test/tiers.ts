@@ -17,6 +17,7 @@ export const SLOW: readonly string[] = [
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
   'test/features/fleet/{addressing,calls,client,failure-model,many-dead-letters,real-failures,flags,gather,memory,schedules,user-model,user-namespaces,external/*,partition/partitions}.test.ts',
+  'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
@@ -92,13 +93,13 @@ export const LONG: readonly string[] = [
   'test/features/run/task-list.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
   'test/surfaces/http/user-{page,token*}.test.ts',
-  'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
 /** `npm test` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing,user-model}.test.ts',
+  'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/core/host/cold-records.test.ts',
   'src/features/memory/core/{convergence,fact-periods}.test.ts',
   'test/features/flow/{canary,explicit-identity,storm,storm-handlers}.test.ts',
