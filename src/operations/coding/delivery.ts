@@ -3,6 +3,7 @@
  * `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
 import { NonRetryableError } from '../../features/flow/index.ts';
+import { landedRounds } from '../../features/run/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
 import type { CodingVerdict } from './contract.ts';
 import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
@@ -11,6 +12,7 @@ import { afterRebase, findUnstoredRebase } from './rebase.ts';
 import type { Tip } from './remote.ts';
 import { awaitsItsMerge } from './sessions.ts';
 import { diffForReview, readChange } from './stored-change.ts';
+import { collectWork } from './stored-work.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
 import { runTaskId, type Summary, summaryOf, totalCost } from './task-state.ts';
 import { formatDollars, buildVerdict } from './verdict.ts';
@@ -137,14 +139,15 @@ export async function pushAndStoreVerdict(
   const { tip, landed } = view.run;
   const { summary, isContinued } = call.state;
   // A run that has only merged says nothing about the work, which an earlier run did.
-  const isOnlyMerged = isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
-  const built = buildVerdict(view, (await call.runRequest()).costMax);
+  const isOnlyMerged = isContinued === true && landedRounds(view.tasks).length === 0;
+  const built = buildVerdict(view, (await call.runRequest()).costMax, call.state);
   const outcome = {
     ...built,
     ...(isOnlyMerged && summary),
     ...(built.decisionRecord && { decisionRecord: built.decisionRecord }),
     ...(awaitsItsMerge(call, view) && { state: 'landed' as const, message: '' }),
   };
+  const work = await collectWork(call.workplace.places, call.state, view);
   let commit = landed > 0 || isContinued === true ? tip : null;
   if (branch !== undefined && commit !== null && pushed !== null && !(await call.workplace.remote.contains(tip, pushed))) {
     // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
@@ -156,19 +159,17 @@ export async function pushAndStoreVerdict(
     const mayRebase = rebase === true && (outcome.state === 'landed' || (outcome.state === 'needs-input' && update === true));
     // A rebase gives up the run, so after a crash only the state describes the work.
     if (mayRebase && call.state.verdict?.version !== version)
-      await call.save({ ...call.state, summary: summaryOf(outcome), verdict: null });
+      await call.save({ ...call.state, summary: summaryOf(outcome), work, verdict: null });
     commit = await pushWork(call, { view, branch, pushed, mayRebase });
   }
   const isRebased = call.state.runId === null;
   const [cost, before] = [totalCost(call.state), call.state.verdict];
-  const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';
   const isUnchanged = before?.version === version && before.commit === commit;
   const change = isUnchanged ? call.state.change : await readChange(call.runs.repository, view);
   const verdict = withBranch(call, {
     ...outcome,
     ...(call.state.hasPushes === true && { hasPushes: true, isUnchecked: isUnchecked(call.state, view) }),
     ...(outcome.state === 'held' && change !== undefined && { heldDiff: diffForReview(change) }),
-    description: outcome.description + restarted,
     commit,
     costUsd: cost / 1e6,
     version,
@@ -182,6 +183,7 @@ export async function pushAndStoreVerdict(
     awaitsBudget: false,
     merging: undefined,
     summary: commit === null ? undefined : summaryOf({ ...outcome, ...(isOnlyMerged && summary) }),
+    work: commit === null ? undefined : work,
     mergesInto: awaitsItsMerge(call, view) ? call.state.mergesInto : undefined,
   };
   await call.save({ ...call.state, ...kept, call: call.callRecord(), verdict, change }, [

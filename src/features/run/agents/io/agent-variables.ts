@@ -54,10 +54,6 @@ export function cloudFolders(message: string): string[] {
   return (named.length === 0 ? all : named).map(([, { folder }]) => folder);
 }
 
-export function hasProxy(env: Env): boolean {
-  return Object.keys(env).some((name) => /^https?_proxy$/i.test(name) && env[name] !== '');
-}
-
 /** Returns the clouds that `env` selects, each with the name of the variable that selects it. */
 function enabledClouds(preset: Preset | undefined, env: Env): (readonly [string, (typeof CLOUDS)[keyof typeof CLOUDS]])[] {
   return Object.entries(preset?.clouds ?? {})

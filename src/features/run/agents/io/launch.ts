@@ -17,7 +17,7 @@ import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { claimsFromStart } from './task-directory.ts';
 import { serializeAcpJob, acpClientCommand, acpReadablePaths } from './acp/agent.ts';
 import { copyAttachments } from './attachments.ts';
-import { hasProxy, settingNames } from './agent-variables.ts';
+import { settingNames } from './agent-variables.ts';
 import {
   expandCommand,
   type CommandValues,
@@ -282,10 +282,6 @@ function modelInput(
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = parseModelArgv(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
-  // Node ignores the HTTP proxy variables unless `NODE_USE_ENV_PROXY` is set. It is not set for a model server on this machine,
-  // which a proxy could not reach.
-  const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
-  const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
   // A check executes code that the model wrote, so the model gets its tool for running checks only in the full sandbox.
   const offersCheck = sandbox === 'full';
   const checks = offersCheck ? task.checks : [];
@@ -306,5 +302,5 @@ function modelInput(
     offersCheck,
     project: repository,
   };
-  return { env: { ...proxy, ...env }, stdin: JSON.stringify(job) };
+  return { env, stdin: JSON.stringify(job) };
 }

@@ -6,10 +6,10 @@
  */
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
+import { followProxyVariables } from '../../../../../runtime/embedded/proxy/clients.ts';
 import { resolveContextSettings, parseModelArgv } from './model-config.ts';
 import { runConversation, type ModelAgentEvent } from './conversation.ts';
 import { connectModel, formatModelError } from './provider.ts';
-import { proxyFetch } from './proxy-fetch.ts';
 import { createModelTools } from './tools.ts';
 
 /** The job that the program reads from stdin, as JSON. */
@@ -50,9 +50,7 @@ const printEvent = (event: ModelAgentEvent): void => void process.stdout.write(`
 // Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
-/** Older versions of Node ignore `NODE_USE_ENV_PROXY`, so apply the proxy variables here. */
-if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFlags.has('--use-env-proxy'))
-  globalThis.fetch = proxyFetch(process.env, fetch);
+followProxyVariables();
 
 /** Runs the attempt. Returns an error message, or '' on success. */
 async function runAttempt(): Promise<string> {
