@@ -66,7 +66,8 @@ export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from
 export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { removeTokens, openWatchSources } from './watch/sources.ts';
-export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
+export { WATCH_DEFAULTS } from './watch/settings.ts';
+export { watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, withObjectStorage, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
 export { applyErasures, type ErasureList, exportErasures, type FleetErasure } from './erasure-list.ts';

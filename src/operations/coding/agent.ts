@@ -68,13 +68,18 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     if (request.readsDecisions === true) return steps.decisionsVerdict(call);
     ctx.onAbort('count the cost', () => steps.settleStep(call), LONG_RETRY);
     if (request.forget === true) return ctx.step('forget', () => steps.forgetStep(call), LONG_RETRY);
+    const deliver = async (): ReturnType<typeof steps.deliverStep> => {
+      await options.settings?.refresh();
+      return steps.deliverStep(call);
+    };
     for (;;) {
-      const next = await ctx.step('deliver', () => steps.deliverStep(call), LONG_RETRY);
+      const next = await ctx.step('deliver', deliver, LONG_RETRY);
       if ('state' in next) return next;
       const isFree = 'isFree' in next;
+      const work = (): ReturnType<typeof steps.workStep> => steps.workStep(call, isFree);
       const outcome = await ctx.step(
         'work',
-        () => steps.workStep(call, isFree),
+        () => options.settings?.admit(work) ?? work(),
         isFree ? LONG_RETRY : { ...LONG_RETRY, reserve: next },
       );
       if (typeof outcome === 'number') await ctx.sleep(new Date(outcome));

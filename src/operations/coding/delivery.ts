@@ -5,6 +5,7 @@
 import { NonRetryableError } from '../../features/flow/index.ts';
 import { landedRounds } from '../../features/run/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
+import { hasOutdatedChecks } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';
 import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
 import { isUnchecked, pushRebased, pushWork } from './push.ts';
@@ -168,7 +169,8 @@ export async function pushAndStoreVerdict(
   const change = isUnchanged ? call.state.change : await readChange(call.runs.repository, view);
   const verdict = withBranch(call, {
     ...outcome,
-    ...(call.state.hasPushes === true && { hasPushes: true, isUnchecked: isUnchecked(call.state, view) }),
+    ...(call.state.hasPushes === true && { hasPushes: true, isUnchecked: false }),
+    ...((isUnchecked(call.state, view) || hasOutdatedChecks(call)) && { isUnchecked: true }),
     ...(outcome.state === 'held' && change !== undefined && { heldDiff: diffForReview(change) }),
     commit,
     costUsd: cost / 1e6,

@@ -14,6 +14,13 @@ export interface Supervisor {
   adoptsBranch(request: CodingRequest): Promise<boolean>;
 }
 
+/** Settings that replace the repository's `skein.yaml` and the agent's own options. */
+export interface RunSettings {
+  readonly request: RunRequest & { readonly costMax: number };
+  /** Hashes of all settings of a run, and of its checks. Absent if the settings never change. */
+  readonly versions?: { readonly all: string; readonly checks: string };
+}
+
 /** The options of `codingAgent`. */
 export interface CodingAgentOptions
   extends
@@ -54,6 +61,12 @@ export interface CodingAgentOptions
   readonly onProgress?: ProgressListener;
   /** @internal */
   readonly supervisor?: Supervisor;
+  /** @internal */
+  readonly settings?: {
+    readonly current: { readonly run: RunSettings };
+    refresh(): Promise<unknown>;
+    admit<T>(session: () => Promise<T>): Promise<T | number>;
+  };
 }
 
 const aWord = is.matching(/^[^\s-]\S*$/, 'a name without spaces that does not start with "-"');
@@ -76,6 +89,7 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   download: is.function,
   onProgress: is.function,
   supervisor: is.object,
+  settings: is.object,
   // These are passed on to the function `agent`, which validates them.
   concurrency: is.anything,
   budget: is.anything,

@@ -33,6 +33,8 @@ export interface LoggedCommit {
   readonly task: string;
 }
 
+type RemoteOptions = Pick<CodingAgentOptions, 'remote' | 'base' | 'gitEnvironment'>;
+
 interface GitResult {
   readonly ok: boolean;
   /** Null if git was killed or did not start. */
@@ -46,11 +48,11 @@ export class PushRejectedError extends Error {}
 
 export class Remote {
   readonly #repository: string;
-  readonly #options: CodingAgentOptions;
+  readonly #options: RemoteOptions;
   readonly #name: string;
   #isRemoteFound = false;
 
-  constructor(repository: string, options: CodingAgentOptions) {
+  constructor(repository: string, options: RemoteOptions) {
     [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
   }
 
@@ -75,10 +77,10 @@ export class Remote {
     );
   }
 
-  /** Fetches a branch of the remote and returns its newest commit, or null if there is no such branch. */
-  async pushed(branch: string, signal: AbortSignal): Promise<string | null> {
+  /** Fetches a branch of the remote and returns its newest commit, or null if there is no such branch. `known` needs no fetch. */
+  async pushed(branch: string, signal: AbortSignal, known?: string): Promise<string | null> {
     await this.#check(branch);
-    return (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
+    return (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal, known))?.commit ?? null;
   }
 
   /**
@@ -212,7 +214,7 @@ export class Remote {
   }
 
   /** Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null if there is no such ref. */
-  async #fetchTip(remote: string, ref: string, signal: AbortSignal): Promise<Tip | null> {
+  async #fetchTip(remote: string, ref: string, signal: AbortSignal, known?: string): Promise<Tip | null> {
     const lines = (await this.#runRemoteCommand(['ls-remote', '--symref', remote, ref], signal)).split('\n');
     const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
     const commit = values.at(-1);
@@ -220,7 +222,7 @@ export class Remote {
     // Check all objects, because an interrupted fetch can leave a commit without its trees.
     const isComplete = async (): Promise<boolean> =>
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
-    if (!(await isComplete())) {
+    if (commit !== known && !(await isComplete())) {
       await this.#runRemoteCommand([...FETCH, remote, ref], signal);
       if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
     }

@@ -159,6 +159,7 @@ async function startRun(
     ...(isForeign ? { hasPushes: true } : {}),
     earlier: hasUnsentReply(call) ? [...fresh.earlier, { id: call.ctx.message.id, ...reply! }] : fresh.earlier,
     call: call.callRecord(),
+    settings: call.workplace.settings?.versions,
     isContinued: from !== null,
     work: from === null ? undefined : workToContinue(fresh),
     startsUnchecked: isForeign || (from !== null && (fresh.pushed!.isUnchecked ?? fresh.hasPushes === true)),

@@ -11,6 +11,7 @@ import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { Spend, SpendDetails } from '../../features/flow/index.ts';
 import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
+import type { RunSettings } from './options.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
 import type { StoredWork } from './stored-work.ts';
@@ -39,6 +40,8 @@ export interface TaskState {
   readonly conversation: string;
   /** Identifies the current run across machines, unlike the run's number. Null if there is no run. */
   readonly runId: string | null;
+  /** The settings that the latest run started with. */
+  readonly settings?: RunSettings['versions'];
   /** The usage that has been charged to the fleet, by run id. */
   readonly counted: Readonly<
     Record<string, { readonly cost: number; readonly tokens: number } & Omit<SpendDetails, 'unpricedTokens'>>
@@ -190,6 +193,7 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
     ...(notes && { notes }),
     ...(rewrittenIn && { rewrittenIn }),
     ...(summary && { summary }),
+    ...(state.settings && { settings: state.settings }),
     ...(state.work && { work: state.work }),
     ...(earlierDecided && { earlierDecided }),
   };

@@ -13,6 +13,7 @@ import { noteCall, updateCaller } from '../../features/run/caller.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
 import { type LiveRun, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
+import { retireOutdatedRun } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';
 import { followRemote, pushAndStoreVerdict, withBranch } from './delivery.ts';
 import { ProviderWait } from './provider-wait.ts';
@@ -43,6 +44,7 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
     // `workStep` returns the time to sleep until.
     if ((await new ProviderWait(call).admit()) !== null) return { isFree: true };
     let { currentRun, pushed } = await followRemote(call);
+    if (await retireOutdatedRun(call, currentRun)) ({ currentRun, pushed } = await followRemote(call));
     if (currentRun !== null && (await approveHeld(call, currentRun))) ({ currentRun, pushed } = await followRemote(call));
     const session = await nextSession(call, currentRun, pushed);
     if (session === null) {

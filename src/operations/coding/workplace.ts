@@ -8,13 +8,13 @@ import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
 import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
 import { storeVersion } from '../../features/run/history/reputation/archive.ts';
-import { readPullRequestTemplate, type RunRequest } from '../../features/run/index.ts';
+import { readPullRequestTemplate } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs } from '../repo/index.ts';
 import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 import type { Attachment } from './contract.ts';
-import type { CodingAgentOptions } from './options.ts';
+import type { CodingAgentOptions, RunSettings } from './options.ts';
 import { Remote } from './remote.ts';
 
 export class Workplace {
@@ -49,8 +49,21 @@ export class Workplace {
     this.supervisor = options.supervisor;
   }
 
-  /** Builds the request that `skein run --agent` would make. `costMax` is the limit of a whole task, which `costUsd` replaces. */
-  async request(costUsd?: number): Promise<RunRequest & { readonly costMax: number }> {
+  get settings(): RunSettings | undefined {
+    return this.#options.settings?.current.run;
+  }
+
+  /** The request for a task's run. `costMax` is the limit of a whole task, which `costUsd` replaces. */
+  async request(costUsd?: number): Promise<RunSettings['request']> {
+    const request = this.settings?.request ?? (await this.#readRequest());
+    const highestUsd = this.#options.maxRequestedCostUsd ?? request.costMax / 1e6;
+    if (costUsd !== undefined && costUsd > highestUsd)
+      throw new NonRetryableError(`maxCostUsd is ${costUsd}, and the agent's maxRequestedCostUsd allows ${highestUsd}`);
+    return costUsd === undefined ? request : { ...request, costMax: Math.round(costUsd * 1e6) };
+  }
+
+  /** Builds the request that `skein run --agent` would make. */
+  async #readRequest(): Promise<RunSettings['request']> {
     const { agent, maxCostUsd, request: overrides, reproduce, candidates, require: label, evidence } = this.#options;
     const { repository } = this.runs;
     // A stand-in for a command line with the options that are also flags.
@@ -67,11 +80,7 @@ export class Workplace {
     );
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
     const request = { ...directory, ...configured, commitAsUser: true, ...overrides };
-    const costMax = Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity);
-    const highestUsd = this.#options.maxRequestedCostUsd ?? costMax / 1e6;
-    if (costUsd !== undefined && costUsd > highestUsd)
-      throw new NonRetryableError(`maxCostUsd is ${costUsd}, and the agent's maxRequestedCostUsd allows ${highestUsd}`);
-    return { ...request, costMax: costUsd === undefined ? costMax : Math.round(costUsd * 1e6) };
+    return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
   }
 
   async pullRequestTemplate(signal: AbortSignal): Promise<string | null> {

@@ -27,6 +27,7 @@ interface Message {
  */
 export function firstRound(state: TicketState, observation: Observation, reportIds: readonly string[]): Action {
   const { description, blockers, activation } = observation;
+  const checks = observation.settings?.checks;
   if (blockers.length > 0) return wait({ state: 'blocked', blockers });
   const remarks = unreadMessages(state, observation);
   const title =
@@ -47,7 +48,7 @@ export function firstRound(state: TicketState, observation: Observation, reportI
     cause: `a new ticket from ${activation!.by}`,
     task: { title, text },
     remarks,
-    handles: { remarks: remarks.map(({ id }) => id), ...(description === null ? {} : { description }) },
+    handles: { remarks: remarks.map(({ id }) => id), ...(description && { description }), ...(checks && { checks }) },
   };
 }
 

@@ -44,6 +44,7 @@ export async function mergeTicket(
   const { number } = stored.pull!;
   const forge = service.forge!;
   const outcome = await serviceStep(ctx, 'merge', async (signal): Promise<MergeOutcome> => {
+    await service.settings?.refresh();
     const observation = await observe(service, ticket, number, true);
     const { state: pullState, mergeQueue } = observation.pull!;
     if (pullState === 'merged') return { is: 'merged' };

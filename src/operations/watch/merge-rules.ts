@@ -70,15 +70,17 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
     pull.head !== verdict.commit ||
     (verdict.isUnchecked ?? verdict.hasPushes) === true;
   const update = updateKey(state, pull, branch);
-  if (isOutdated && state.handled.update === update)
+  const baseChecks = observation.settings?.checks;
+  const hasNewChecks = baseChecks !== undefined && baseChecks !== state.handled.checks;
+  if (isOutdated && !hasNewChecks && state.handled.update === update)
     return awaits(`an update from ${seen.base}, which did not succeed`, `Update the branch, or ${RETRY}.`);
   if (usesForgeQueue !== true) {
     if (ahead === undefined) return { is: 'queue' };
     if (ahead !== null) return awaitsInQueue('its turn, because tickets merge one at a time');
   }
-  if (isOutdated || needsRebase(state, pull, branch)) {
+  if (isOutdated || hasNewChecks || needsRebase(state, pull, branch)) {
     const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
-    return { is: 'round', cause, update: true, handles: { update } };
+    return { is: 'round', cause, update: true, handles: { update, ...(hasNewChecks && { checks: baseChecks }) } };
   }
   // A branch that contains its base cannot conflict, so the forge's own check is not awaited: a poll can miss its end. If the
   // forge is not ready, it refuses, and the merge is tried again.

@@ -21,7 +21,7 @@ const UNKNOWN_ROUND =
 
 /** `state` must be the result of `remember` for this observation. */
 export function nextAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
-  const action = decide(state, observation, rules, now);
+  const action = decide(state, observation, { ...rules, ...observation.settings }, now);
   if (observation.pull?.mergeQueue !== 'queued') return action;
   // A pull request in the forge's queue must not change. Skein takes out only what it has put in.
   const isChange = action.is === 'round' || action.is === 'stop' || (action.is === 'wait' && action.keepsPlace !== true);
@@ -53,6 +53,8 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   if (report !== null) return report;
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
   if (isDeclined) return wait({ state: 'declined', reopenedBy: pull!.state === 'closed' ? null : reopenedByStranger });
+  const { error } = observation.settings ?? {};
+  if (error !== undefined) return wait({ state: 'unusable', error, isInSettings: true });
   if (problem !== undefined) return wait({ state: 'unusable', error: problem });
   if (state.task === null) return firstRound(state, observation, withheld.map(reportId));
   if (verdict === null || state.isInterrupted) {

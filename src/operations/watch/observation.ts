@@ -10,6 +10,7 @@ import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from
 import type { BranchFacts } from '../coding/branch-facts.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import { type Command, parseComment, type ParsedComment } from './commands.ts';
+import type { SettingsSource, TurnSettings } from './settings.ts';
 
 /** A ticket. One that comes from a task file also has attributes. */
 export interface TaskTicket extends Ticket, Pick<CodingRequest, 'attributes'> {
@@ -62,6 +63,8 @@ export interface Observation {
   /** The account that made the ticket active, and how. Null if it is closed or has no label. */
   readonly activation: { readonly by: string; readonly how: 'labelled' | 'reopened' } | null;
   readonly problem?: string;
+  /** They take precedence over the fleet's own rules. */
+  readonly settings?: TurnSettings;
   /** The title and description, or null if someone who is not a named person wrote or edited them. */
   readonly description: Description | null;
   /** The text by which a pull request's description refers to the ticket. */
@@ -100,12 +103,15 @@ export interface Sources {
   readonly forge: Forge | null;
   /** The accounts of the named people, in lower case. */
   readonly people: ReadonlySet<string>;
+  readonly settings?: SettingsSource;
   readonly runVersions: () => Promise<ReadonlyMap<string, string>>;
 }
 
 /** `isStarted` is true for a ticket that is being worked on. It stays active even if its tracker cannot name the labeller. */
 export async function observe(sources: Sources, id: string, pullNumber: number | null, isStarted = false): Promise<Observation> {
-  const { tracker, forge, people } = sources;
+  const { tracker, forge } = sources;
+  const settings = await sources.settings?.latest();
+  const people = settings === undefined ? sources.people : new Set(settings.people.map((name) => name.toLowerCase()));
   // Read the ticket first. A merge closes it, so if it is closed, the pull request that is read next shows the merge.
   const ticket: TaskTicket | null = await tracker.read(id);
   const pullWithComments = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
@@ -135,6 +141,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   return {
     isActive: activation !== null && isLabelTrusted && (activation.how === 'labelled' || isNamed(activation.by)),
     activation,
+    ...(settings && { settings: settings.turn }),
     ...(ticket?.problem === undefined ? {} : { problem: ticket.problem }),
     description: ticket !== null && isTrusted(ticket) ? { title: ticket.title, text: ticket.text, by: ticket.authors[0]! } : null,
     reference: ticket?.reference ?? '',

@@ -15,7 +15,8 @@ export function remember(state: TicketState, observation: Observation, rules: Ru
   // A review's summary belongs to its line comments.
   const hasLineComments = ({ review, by, at }: Remark): boolean =>
     review !== undefined && remarks.some((other) => other.path !== undefined && other.by === by && other.at === at);
-  const takesAll = rules.comments === 'all' || (state.isAsking ?? state.shown.startsWith('needs-input'));
+  const takesAll =
+    (observation.settings ?? rules).comments === 'all' || (state.isAsking ?? state.shown.startsWith('needs-input'));
   const accepted = plain.filter((one) => takesAll || hasLineComments(one));
   const chat = [
     ...plain.filter((one) => !accepted.includes(one)),

@@ -35,6 +35,7 @@ export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | '
 }
 
 const EXAMPLE = 'add to skein.yaml, for example:  forge: github  and  watch: { people: [octocat] }';
+const LINEAR = /^linear:(.+)$/;
 const TOKEN_CHARS_MIN = 16; // a shorter token could occur in another variable by chance
 
 /**
@@ -43,24 +44,18 @@ const TOKEN_CHARS_MIN = 16; // a shorter token could occur in another variable b
  */
 export async function openWatchSources(
   { repository, home }: Runs,
-  { forge: kind, watch = {} }: SkeinFile,
+  file: SkeinFile,
   env: Environment,
   isClustered: boolean,
   taskFile: TaskFileOptions = {},
 ): Promise<WatchSources> {
+  const { forge: kind, watch = {} } = file;
   const { tickets: source, merge = false } = watch;
-  // Normalize the label and the account names. A pasted value can look right and yet match nothing, because of a non-breaking
-  // space, another Unicode form or a leading `@`.
-  const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
-  const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
-  const linearTeam = /^linear:(.+)$/.exec(source ?? '')?.[1];
+  const { label, people } = readSteering(file, join(repository, 'skein.yaml'));
+  const linearTeam = LINEAR.exec(source ?? '')?.[1];
   const isFile = source !== undefined && linearTeam === undefined;
-  const configError = (what: string, next = EXAMPLE): Error =>
+  const configError = (what: string, next: string): Error =>
     failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
-  if (kind === undefined && source === undefined)
-    throw configError('neither "forge" nor "watch.tickets" says where tickets come from');
-  if (kind === undefined && merge !== false) throw configError('"watch.merge" needs a "forge"');
-  if (people.length === 0 && (kind !== undefined || !isFile)) throw configError('"watch.people" names nobody who may steer work');
   if (isFile && isClustered)
     throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   if (isFile && !existsSync(resolve(repository, source)))
@@ -92,7 +87,11 @@ export async function openWatchSources(
   const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
   const linear = linearTeam === undefined ? undefined : await openLinear({ team: linearTeam, label, env });
   const clients = [forge, linear].filter((client) => client !== undefined);
-  const needs = { merge: merge !== false, base, people: people.map((person) => person.toLowerCase()) };
+  const needs = {
+    merge: merge !== false,
+    base,
+    people: people.flatMap((person) => (person === FILE_AUTHOR ? [] : person.toLowerCase())),
+  };
   const warnings = [
     ...(forge === undefined ? [] : await checkToken(kind!, forge, { ...needs, tickets: source === undefined })),
     ...(linear === undefined ? [] : await checkToken('linear', linear, { ...needs, tickets: true, merge: false })),
@@ -111,7 +110,7 @@ export async function openWatchSources(
       ? taskFileTracker(resolve(repository, source), doneFile, { ...taskFile, shown: source })
       : (linear ?? forge!.tickets(label)),
     ...(forge === undefined ? {} : { forge }),
-    people: isFile ? [...people, FILE_AUTHOR] : people,
+    people,
     base,
     remote,
     clients,
@@ -121,6 +120,22 @@ export async function openWatchSources(
       .replaceAll(/[^a-z0-9]+/g, '-')
       .slice(0, 32)}-${sha256Hex(repositoryPath).slice(0, 6)}`,
   };
+}
+
+/** The label that starts work, and who may steer it. Throws `ProblemError`, with the file's `name`, for inconsistent settings. */
+export function readSteering({ forge, watch = {} }: SkeinFile, name: string): { label: string; people: string[] } {
+  const { tickets, merge = false } = watch;
+  // A pasted value can look right and yet match nothing, because of a non-breaking space, another Unicode form or a leading `@`.
+  const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
+  const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
+  const isFile = tickets !== undefined && !LINEAR.test(tickets);
+  const configError = (what: string): Error => failure('missing', `${name}: ${what}`, EXAMPLE);
+  if (forge === undefined && tickets === undefined)
+    throw configError('neither "forge" nor "watch.tickets" says where tickets come from');
+  if (forge === undefined && merge !== false) throw configError('"watch.merge" needs a "forge"');
+  if (people.length === 0 && (forge !== undefined || !isFile))
+    throw configError('"watch.people" names nobody who may steer work');
+  return { label, people: isFile ? [...people, FILE_AUTHOR] : people };
 }
 
 /** Throws if the service rejects the token or names a permission that it lacks. Returns the warnings. */

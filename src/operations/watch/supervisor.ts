@@ -27,5 +27,5 @@ async function findObstacle(service: Service, request: CodingRequest): Promise<s
   if (pull !== null && pull.state !== 'open') return `the pull request is ${pull.state}`;
   if (reopenedByStranger !== null) return 'someone who is not a named person has reopened the pull request';
   if (update === true && base !== undefined && (pull?.base ?? base) !== base) return 'the pull request has another base';
-  return problem ?? null;
+  return problem ?? observation.settings?.error ?? null;
 }

@@ -22,6 +22,8 @@ export interface Handled {
   readonly runVersion?: string;
   /** Identifies the commits for which an update from the base was last tried. */
   readonly update?: string | null;
+  /** Identifies the checks that the base had at the first round or the last update. */
+  readonly checks?: string | undefined;
 }
 
 /** Where someone waits for the agent's answer. */

@@ -14,7 +14,7 @@ export type Status =
   | { readonly state: 'not-done'; readonly limitUsd: number }
   | { readonly state: 'declined'; readonly reopenedBy: string | null }
   | { readonly state: 'paused'; readonly rounds: number }
-  | { readonly state: 'failed' | 'unusable'; readonly error: string };
+  | { readonly state: 'failed' | 'unusable'; readonly error: string; readonly isInSettings?: true };
 
 export interface StatusText {
   /** One line of plain text. */
@@ -93,6 +93,7 @@ export function statusText(status: Status, state: TicketState, branch: string): 
     case 'failed':
       return text('failed', status.error, `Fix the cause, then ${RETRY}.`);
     case 'unusable':
+      if (status.isInSettings) return text('paused until skein.yaml on the base branch is corrected', status.error);
       return state.task === null
         ? text('not started', status.error, 'Change the ticket, and it starts.')
         : text('paused', status.error, 'Change the ticket, and it continues.');

@@ -144,12 +144,13 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
  * difference is returned, which keeps the step's stored result small.
  */
 async function compare(
-  { tracker, forge, runVersions, people, merge, rounds }: Service,
+  { tracker, forge, runVersions, people, merge, rounds, settings: source }: Service,
   before: ReadonlyMap<string, Versions[number]>,
 ): Promise<{ readonly changed: Versions; readonly gone: readonly string[] }> {
   const tickets = await tracker.versions();
   const [pulls, runs] = [await forge?.versions(ticketBranch('')), await runVersions()];
-  const settings = JSON.stringify([[...people], merge, rounds]);
+  const latest = await source?.latest();
+  const settings = JSON.stringify(latest === undefined ? [[...people], merge, rounds] : [latest.people, latest.turn]);
   const changed = [...tickets].flatMap(([id, version]) => {
     const remote = sha256Hex(`${settings} ${version} ${pulls?.get(ticketBranch(id))}`).slice(0, 16);
     const local = runs.get(taskKey(id)) ?? '';

@@ -10,6 +10,7 @@ import { BUDGET_USD_MAX } from './commands.ts';
 import { Poll, Progressed, type TicketStatus, Worked } from './messages.ts';
 import type { ImageSource } from './round-request.ts';
 import type { Service } from './service.ts';
+import { type FleetSettings, WATCH_DEFAULTS } from './settings.ts';
 import { supervisor } from './supervisor.ts';
 import { watchAgents } from './watch-agents.ts';
 
@@ -54,9 +55,10 @@ export interface WatchOptions extends Pick<
   readonly onStatus?: (status: TicketStatus) => void;
   /** Called once when an agent is paused because its provider fails, with the cause and the remedy. */
   readonly onWarning?: (message: string) => void;
+  /** @internal Takes precedence over the other options. */
+  readonly settings?: FleetSettings;
 }
 
-export const WATCH_DEFAULTS = { rounds: 5, maxCostUsd: 5, dailyBudgetUsd: 20, intervalMs: 30_000 } as const;
 const DAY_MS = 86_400_000;
 const HISTORY_MS = 30 * DAY_MS;
 
@@ -89,6 +91,7 @@ const RULES = {
   evidence: is.anything,
   request: is.anything,
   maxCostUsd: is.anything,
+  settings: is.anything,
 };
 
 /** Implements the public `watchFleet`, which `src/coding-agents.ts` documents. */
@@ -130,6 +133,7 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     comments,
     rounds,
     maxCostUsd,
+    ...(options.settings && { settings: options.settings }),
     coder,
     runVersions: () => coder.versions(),
     fleet: () => opening,

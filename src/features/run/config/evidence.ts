@@ -13,6 +13,10 @@ export function isSwitchedOff(reproduce: boolean | string): boolean {
   return OFF.test(String(reproduce));
 }
 
+export function namesAgent(reproduce: boolean | string): boolean {
+  return !isSwitchedOff(reproduce) && !ON.test(String(reproduce));
+}
+
 /**
  * Returns the settings that were given. Values that switch a setting off are kept, because the request may be laid over a file
  * that switches it on. `selectAgent` turns a value of `--agent` into an agent.
@@ -50,7 +54,7 @@ export function parseEvidenceOptions(
     value: {
       ...(reproduce === undefined
         ? {}
-        : { reproduce: !isSwitchedOff(reproduce) && (ON.test(reproduce) || selectAgent(reproduce)) }),
+        : { reproduce: namesAgent(reproduce) ? selectAgent(reproduce) : !isSwitchedOff(reproduce) }),
       ...(candidates === undefined ? {} : { candidates }),
       ...(label === undefined ? {} : { require: label }),
       ...(depth === undefined ? {} : { evidence: depth }),

@@ -2,10 +2,10 @@
  * Configuration of runs: the schema of `skein.yaml`, and how the file, the environment and flags are combined into a run's
  * request.
  */
-export { checkLimitTargets } from './limits.ts';
+export { checkLimitTargets, parseAmount } from './limits.ts';
 export type { Overrides } from './overrides.ts';
 export { parseSkeinText, skeinFile } from './read.ts';
 export { definedAgents, parseReadingOptions, buildRunRequest, type Settings, resolveSettings } from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';
-export { isSwitchedOff } from './evidence.ts';
+export { isSwitchedOff, namesAgent } from './evidence.ts';
 export { readReproduceAnswer, saveReproduceAnswer } from './reproduce-answer.ts';

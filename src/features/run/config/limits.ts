@@ -131,7 +131,7 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
  * Converts an amount such as `4G` to an integer, multiplied by `unit`. For example, `unit` is 1e6 for money, which is stored in
  * millionths of a USD.
  */
-function parseAmount(amount: number | string, unit = 1): number {
+export function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);
   const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.at(-1)!] ?? 1;
   return Math.round(Number.parseFloat(text) * scale * unit);

@@ -26,6 +26,7 @@ type ProcessEvent =
   | { readonly kind: 'tracing'; readonly detail: string }
   | ({ readonly kind: 'ticket'; readonly repository: string } & TicketStatus)
   | { readonly kind: 'watching' | 'warning'; readonly detail: string }
+  | { readonly kind: 'settings'; readonly level: 'info' | 'warn'; readonly detail: string }
   | { readonly kind: 'aborted' };
 
 export type EventLog = (event: FleetEvent | ProcessEvent) => void;
@@ -102,6 +103,7 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
     case 'mesh':
     case 'tracing':
       return line('warn', event.detail);
+    case 'settings':
     case 'topic':
       return line(event.level, event.detail);
     case 'cluster': {

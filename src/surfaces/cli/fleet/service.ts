@@ -19,6 +19,8 @@ export interface ServedFleet {
   readonly home: string;
   readonly load: () => Promise<Outcome<FleetDefinition>>;
   readonly log: EventLog;
+  /** Gets a function that replaces the running fleet with the result of `load`. */
+  readonly onStart?: (reload: () => void) => void;
 }
 
 export interface ServiceSettings {

@@ -24,6 +24,7 @@ interface SupervisorOptions {
   readonly drainMs: number;
   readonly load: () => Promise<Outcome<FleetDefinition>>;
   readonly log: EventLog;
+  readonly onStart?: (reload: () => void) => void;
 }
 
 export class Supervisor {
@@ -56,6 +57,7 @@ export class Supervisor {
       return opened;
     });
     this.#queue = starting;
+    this.#options.onStart?.(() => this.#enqueue(() => this.#reload()));
     return starting;
   }
 

@@ -5,10 +5,15 @@
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
 import { notionalPriceNotes } from '../../../../features/run/plan/notional-prices.ts';
-import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
-import { removeTokens, openWatchSources } from '../../../../operations/watch/sources.ts';
-import { WATCH_DEFAULTS, watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/run/config/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
+import type { FleetDefinition } from '../../../../features/fleet/index.ts';
+import { BaseSettings } from '../../../../operations/watch/base-settings.ts';
+import { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from '../../../../operations/watch/settings.ts';
+import { openWatchSources, readSteering, removeTokens, type WatchSources } from '../../../../operations/watch/sources.ts';
+import { watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
+import type { Outcome } from '../../../../platform/index.ts';
+import { failure, refuse, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { type EventLog, eventLog } from '../event-log.ts';
@@ -50,63 +55,120 @@ async function createWatchFleet(
   // Despite its name, `openFleet` opens the runs of the repository.
   const runs = unwrap(await surface.openFleet(directory));
   const { repository, home } = runs;
-  const file = unwrap(await skeinFile(repository));
-  const limits = unwrap(resolveSettings(flags, surface.env, file));
-  const configured = unwrap(buildRunRequest(surface.cwd, { ...flags, words: [] }, surface.env, file, limits));
-  const { agents } = configured;
-  if (agents.length === 0)
-    throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
-  // `costMax` and `costDayMax` are in millionths of a USD.
-  const { costMax, costDayMax, agentsMax } = limits;
-  const maxCostUsd = costMax.value === null ? WATCH_DEFAULTS.maxCostUsd : costMax.value / 1e6;
-  const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
-  const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / repositoryCount;
-  // The request for each ticket's run. The daily budget and the concurrency limit are cleared, because they are given to the
-  // fleet instead.
-  const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
-  const onNote = (note: string): void => log({ kind: 'warning', detail: `${basename(repository)}: ${note}` });
-  const { readAs, columns, statuses } = configured;
-  const taskFile = { readAs, columns, statuses, onNote };
-  const { clients, name, origin, warnings, ...sources } = await openWatchSources(runs, file, surface.env, isClustered, taskFile);
-  // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
-  const { spec } = unwrap(await runs.prepare({ ...request, commitAsUser: true, tasks: [{ title: 'A ticket' }] }));
-  if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
-    throw failure(
-      'policy',
-      'without the full sandbox, agents could read the token',
-      'skein doctor; or accept that with --no-sandbox',
-    );
-
+  const accepted = unwrap(await skeinFile(repository));
+  // The tokens are removed from the environment, and are needed again if the label changes.
+  const env = { ...surface.env };
+  const configure = (file: SkeinFile): WatchSettings => resolveWatchSettings(file, repository, repositoryCount, flags, surface);
+  const local = configure(accepted);
   const prefix = repositoryCount > 1 ? `${basename(repository)}: ` : '';
-  for (const warning of [...warnings, ...notionalPriceNotes(spec)]) log({ kind: 'warning', detail: prefix + warning });
-
-  const {
-    merge = false,
-    comments = 'addressed',
-    rounds = WATCH_DEFAULTS.rounds,
-    seconds = WATCH_DEFAULTS.intervalMs / 1000,
-  } = file.watch ?? {};
-  const definition = watchFleet({
-    ...sources,
-    ...(isClustered ? { name } : {}),
-    ...(agentsMax.value === null ? {} : { concurrency: agentsMax.value }),
+  const onWarning = (warning: string): void => log({ kind: 'warning', detail: prefix + warning });
+  const onNote = (note: string): void => log({ kind: 'warning', detail: `${basename(repository)}: ${note}` });
+  const { readAs, columns, statuses } = local.run.request;
+  const taskFile = { readAs, columns, statuses, onNote };
+  const openSources = (label: string): Promise<WatchSources> =>
+    openWatchSources(runs, { ...accepted, watch: { ...accepted.watch, label } }, env, isClustered, taskFile);
+  const first = await openSources(local.fleet.label);
+  const settings = await BaseSettings.open({
     repository,
-    agent: agents.map((agent) => agent.spec),
-    request,
-    merge,
-    comments,
-    rounds,
-    maxCostUsd,
-    dailyBudgetUsd,
-    intervalMs: withinRateLimits(Math.round(seconds * 1000), clients, repositoryCount),
-    onWarning: (warning) => log({ kind: 'warning', detail: prefix + warning }),
-    onStatus: (status) => log({ kind: 'ticket', repository: basename(repository), ...status }),
+    sources: first,
+    accepted,
+    dailyDefaultUsd: WATCH_DEFAULTS.dailyBudgetUsd / repositoryCount,
+    log: (level, detail) => log({ kind: 'settings', level, detail: prefix + detail }),
+    resolve: async (file, base) => {
+      const resolved = configure(file);
+      const { request } = resolved.run;
+      // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported once.
+      const { spec } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
+      if (first.clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
+        throw failure(
+          'policy',
+          'without the full sandbox, agents could read the token',
+          'skein doctor; or accept that with --no-sandbox',
+        );
+      if (base === undefined) notionalPriceNotes(spec).forEach(onWarning);
+      return resolved;
+    },
   });
-  const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
+  first.warnings.forEach(onWarning);
+
+  let reload: () => void;
+  let isReloading = false;
+  let watching = '';
+  const define = async (): Promise<FleetDefinition> => {
+    const { fleet, turn, run } = settings.current;
+    const { label, ...limits } = fleet;
+    const {
+      clients,
+      name,
+      origin,
+      warnings: _warnings,
+      ...sources
+    } = label === local.fleet.label ? first : await openSources(label);
+    watching = `watching ${origin} for ${repository}: ${turn.maxCostUsd} USD per ticket, ${Number(limits.dailyBudgetUsd.toFixed(2))} USD per day`;
+    return watchFleet({
+      ...sources,
+      ...limits,
+      ...(isClustered ? { name } : {}),
+      repository,
+      agent: run.request.agents.map((agent) => agent.spec),
+      settings: fleetSettings(settings, fleet, () => {
+        if (!isReloading) reload();
+        isReloading = true;
+      }),
+      intervalMs: () => withinRateLimits(settings.current.intervalMs, clients, repositoryCount)(),
+      onWarning,
+      onStatus: (status) => log({ kind: 'ticket', repository: basename(repository), ...status }),
+    });
+  };
   const filtered: EventLog = (event) => {
-    if (event.kind === 'started') log({ kind: 'watching', detail: watching });
+    if (event.kind === 'reloaded' || event.kind === 'reload-failed') isReloading = false;
+    if (event.kind === 'started' || event.kind === 'reloaded') log({ kind: 'watching', detail: watching });
     else if (event.kind === 'alert' && !concernsUser(event.alert)) return;
     else if (!UNLOGGED_EVENTS.has(event.kind)) log(event);
   };
-  return { definition, home, load: async () => ({ ok: true, value: definition }), log: filtered };
+  const load = (): Promise<Outcome<FleetDefinition>> =>
+    define().then(
+      (value) => ({ ok: true, value }),
+      (error: unknown) => refuse('refused', errorMessage(error), [], ''),
+    );
+  return { definition: await define(), home, load, log: filtered, onStart: (given) => (reload = given) };
+}
+
+/** Lays the flags and the environment over a `skein.yaml`. */
+function resolveWatchSettings(
+  file: SkeinFile,
+  repository: string,
+  repositoryCount: number,
+  flags: Parsed,
+  { cwd, env }: Surface,
+): WatchSettings {
+  const limits = unwrap(resolveSettings(flags, env, file));
+  const configured = unwrap(buildRunRequest(cwd, { ...flags, words: [] }, env, file, limits));
+  if (configured.agents.length === 0)
+    throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
+  // `costMax` and `costDayMax` are in millionths of a USD.
+  const { costDayMax, agentsMax } = limits;
+  const costMax = limits.costMax.value ?? WATCH_DEFAULTS.maxCostUsd * 1e6;
+  const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
+  const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / repositoryCount;
+  const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
+  const { label, people } = readSteering(file, repositoryCount > 1 ? `${basename(repository)}/skein.yaml` : 'skein.yaml');
+  const { merge = false, comments = 'addressed', rounds = WATCH_DEFAULTS.rounds, seconds } = file.watch ?? {};
+  // The daily budget and the concurrency limit are given to the fleet instead of each run.
+  const request = {
+    ...directory,
+    ...configured,
+    cwd: repository,
+    commitAsUser: true,
+    costMax,
+    costDayMax: null,
+    agentsMax: null,
+  };
+  return {
+    people,
+    intervalMs: seconds === undefined ? WATCH_DEFAULTS.intervalMs : Math.round(seconds * 1000),
+    turn: { merge, comments, rounds, maxCostUsd: costMax / 1e6 },
+    run: { request },
+    fleet: { dailyBudgetUsd, concurrency: agentsMax.value ?? WATCH_DEFAULTS.concurrency, label },
+  };
 }
