@@ -160,6 +160,32 @@ not ok 3 is two
     },
   ],
   [
+    'mocha, with failing tests that print, and whose titles end in a space or a duration',
+    `
+  suite
+   99: }
+    1) padded\u0020
+  100: }
+    2) waits 5s
+    ✔ last\u0020
+
+  1 passing (4ms)
+  2 failing
+
+  1) suite
+       padded :
+     Error: no
+
+  2) suite
+       waits 5s:
+     Error: no
+`,
+    {
+      tests: { 'suite > padded': 'fail', 'suite > waits': 'fail', 'suite > last': 'pass' },
+      counts: { passed: 1, failed: 2, skipped: 0 },
+    },
+  ],
+  [
     'jest --verbose',
     `  console.log
     log line

@@ -296,7 +296,9 @@ function mochaFailureLines(all: readonly string[]): Map<string, number> {
 function suitesOfFailure(all: readonly string[], at: number | undefined, depth: number, name: string): string[] {
   if (at === undefined) return [];
   const [first = '', ...rest] = all.slice(at, at + depth / 2).map((line) => line.trim());
-  return rest.at(-1) === `${name}:` ? [first.replace(/^\d+\) /, ''), ...rest.slice(0, -1)] : [];
+  // `name` has lost trailing spaces and whatever looks like a duration, so the listed title must lose them too.
+  const isSameTest = withoutDuration(rest.at(-1)?.replace(/:$/, '') ?? '') === name;
+  return isSameTest ? [first.replace(/^\d+\) /, ''), ...rest.slice(0, -1)] : [];
 }
 
 const mocha: Reader = {
