@@ -186,6 +186,11 @@ not ok 3 is two
     },
   ],
   [
+    'mocha, with a passing test that logs an object',
+    '\n  suite\n{\n  a: 1\n}\n   99: }\n    ✔ prints\n\n  1 passing (4ms)\n',
+    { tests: { 'suite > prints': 'pass' }, counts: { passed: 1, failed: 0, skipped: 0 } },
+  ],
+  [
     'jest --verbose',
     `  console.log
     log line

@@ -247,6 +247,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
   let inResults = file === null;
   let fileName = '';
   const failures = file === null ? mochaFailureLines(all) : new Map<string, number>();
+  let isInLoggedValue = false;
   for (const line of all) {
     if (ends.test(line)) {
       inResults = false;
@@ -262,8 +263,10 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
     if (!inResults || line.trim() === '') continue;
     const depth = indentation(line);
     const mark = marks.exec(line.slice(depth));
+    if (depth === 0 || mark !== null) isInLoggedValue = mark === null && /[[{]$/.test(line);
     if (mark === null) {
-      if (depth >= 2) headings.open(depth, line.trim());
+      // Each level of suites adds two spaces.
+      if (depth >= 2 && depth % 2 === 0 && !isInLoggedValue) headings.open(depth, line.trim());
       continue;
     }
     const name = withoutDuration(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
