@@ -26,7 +26,7 @@ export const RARELY = { ...SLOWLY, interval: 1000 };
 let started: Promise<Gitea> | undefined;
 export const stopGitea = async () => (await started)?.[Symbol.asyncDispose]();
 
-export async function watched(name: string, settings = '', flags = '', files = {}) {
+export async function watched(name: string, settings = '', flags = '', files = {}, program = 'skein') {
   const site = await watchedRepository(await (started ??= startGitea()), name);
   const project = scratchProject({ files: { 'agent.sh': AGENT, ...files } });
   const tokenFile = join(project.directory, '../secrets/token');
@@ -40,7 +40,9 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
   execFileSync('sh', ['-ec', setUp], { cwd: project.directory, stdio: 'pipe' });
   mkdirSync(join(tokenFile, '..'));
   writeFileSync(tokenFile, site.bot.token);
-  const running = project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} > ../log`);
+  const start = (skein = 'skein') =>
+    project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec ${skein} watch --agent script ${flags} >> ../log`);
+  const running = start(program);
   const events = () =>
     jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
   const statuses = (ticket: number) => events().filter((one) => one.ticket === String(ticket));
@@ -50,6 +52,7 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
   return Object.assign(site, {
     project,
     running,
+    start,
     tokenFile,
     events,
     states,

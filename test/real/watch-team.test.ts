@@ -53,6 +53,9 @@ it.skipIf(!hasGitea)(
     const story = [...people.journal, ...statuses].filter((line) => line.includes(ofTicket)).toSorted();
     expect(violations, story.join('\n')).toEqual([]);
     expect([service.kills.length, people.isFinished()]).toEqual([SIZE.kills, true]);
+    expect(site.conditions).toMatchObject({ hasNewCheck: true, isProviderDown: false });
+    expect(people.counts).toHaveProperty(['change the merge style']);
+    expect(statuses.join()).toContain('waiting for the provider');
 
     await plantViolations(site);
     const rules = (await checkTeam(site, service)).violations.map((one) => one.split(':')[0]);
@@ -98,7 +101,7 @@ function killedService(site: Site, firstPoint: number, progress: () => number) {
     /** Restarts it after a kill. Once it `isIdle`, no kill point will come, so the remaining kills happen here. */
     async keepRunning(isIdle: boolean) {
       if (ended !== null) {
-        expect(isKilled, ended.stderr).toBe(true);
+        expect(isKilled, ended.stderr + readFileSync(site.logFile, 'utf8').slice(-2000)).toBe(true);
         [running, ended, isKilled] = [start(), null, false];
       }
       isUp = !isKilled && hasStarted();
@@ -113,6 +116,7 @@ async function plantViolations({ repository, maintainer, bot, git, pullOf, calls
   const ticket = tickets.find(({ kind }) => kind === 'foreign').number;
   const [branch, { number, base }] = [branchOf(ticket), await pullOf(ticket)];
   const pull = `${repository.path}/pulls/${number}`;
+  await maintainer.api('PATCH', repository.path, { has_pull_requests: true, allow_merge_commits: true });
   await bot.api('PATCH', pull, { base: base.label === 'main' ? 'release' : 'main' });
   await bot.api('PATCH', pull, { base: base.label });
   const removed = await repository.commit(maintainer, branch, 'broken-planted.txt', 'planted\n');

@@ -21,6 +21,8 @@ export interface BranchFacts {
   readonly mergesCleanly?: boolean;
   /** Present if `head` has merge commits that the base lacks. */
   readonly hasMerges?: true;
+  /** Present if one of them has changes of its own, such as a resolved conflict or a repair. */
+  readonly hasEditedMerge?: true;
   /**
    * The branches from which `head` has commits that the base lacks. That is the base itself if it was rewritten, or an earlier
    * base of the pull request.
@@ -62,9 +64,16 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
     isBehind,
     mergesCleanly,
     ...(hasMerges && { hasMerges }),
+    ...(hasMerges && (await hasEditedMerge(remote, head, baseHead)) && { hasEditedMerge: true }),
     carriedFrom: [...carriedFrom],
     stillApproved,
   };
+}
+
+async function hasEditedMerge(remote: Remote, head: string, base: string): Promise<boolean> {
+  for (const { id, parents } of await remote.log(head, [base]))
+    if (parents.length > 1 && (await remote.mergedTree(parents[0]!, parents[1]!)) !== (await remote.tree(id))) return true;
+  return false;
 }
 
 /**

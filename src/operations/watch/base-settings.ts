@@ -9,6 +9,7 @@ import { asUser } from '../../features/run/index.ts';
 import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
 import { Remote, type Tip } from '../coding/remote.ts';
 import { changedKeys, withinAccepted } from './accepted-settings.ts';
+import { ticketBranch } from './observation.ts';
 import type { SettingsSource, WatchSettings } from './settings.ts';
 import type { WatchSources } from './sources.ts';
 
@@ -42,10 +43,11 @@ export class BaseSettings implements SettingsSource {
   /** Throws `ProblemError` for unusable local settings. If the remote is down, tickets wait until the base has been read. */
   static async open(options: BaseSettingsOptions): Promise<BaseSettings> {
     const settings = new BaseSettings(options, await options.resolve(options.accepted));
-    await settings.#refuseTicketBranch();
     if ((await settings.#git('status', '--porcelain', '--ignored', '--untracked-files=all', '--', FILE)) !== '')
       settings.#useLocalFile('is untracked or has uncommitted changes');
-    await settings.latest().catch(() => {});
+    await settings.latest().catch((error: unknown) => {
+      if (error instanceof ProblemError) throw error;
+    });
     return settings;
   }
 
@@ -85,6 +87,7 @@ export class BaseSettings implements SettingsSource {
     const text = await this.#textAt(commit);
     if (this.#origin === undefined) {
       const own = await this.#textAt('HEAD');
+      if (own !== text || base.startsWith(ticketBranch(''))) await this.#refuseTicketBranch(commit);
       const forkPoint = await remote.mergeBase('HEAD', commit);
       if (own === null) return this.#useLocalFile('is a link to a file outside the repository');
       if (own !== text && forkPoint !== null && own !== (await this.#textAt(forkPoint)))
@@ -138,13 +141,15 @@ export class BaseSettings implements SettingsSource {
     log('info', `settings come from the local ${FILE}, which ${reason}; changes on ${base} do not apply`);
   }
 
-  async #refuseTicketBranch(): Promise<void> {
+  async #refuseTicketBranch(baseHead: string): Promise<void> {
+    const { remote, base } = this.#options;
+    const prefix = ticketBranch('');
     const edit = (await this.#git('rev-list', '-1', 'HEAD', '--', FILE)).trim();
-    if (edit === '') return;
-    const refs = this.#options.remote.isLocal ? 'refs/heads' : 'refs/remotes';
-    const branches = (await this.#git('for-each-ref', '--format=%(refname:short)', '--contains', edit, refs)).match(/.+/g);
-    if (branches?.every((branch) => branch.includes('skein/ticket-')) === true)
-      throw failure('policy', `the ${FILE} that is checked out comes from ${branches[0]}`, 'check out the base branch');
+    if (edit === '' || (!base.startsWith(prefix) && (await remote.contains(baseHead, edit)))) return;
+    const refs = [`refs/heads/${prefix}*`, `refs/remotes/*/${prefix}*`];
+    const branch = await this.#git('for-each-ref', '--count=1', '--format=%(refname:short)', '--contains', edit, ...refs);
+    if (branch !== '')
+      throw failure('policy', `the ${FILE} that is checked out comes from ${branch.trim()}`, 'check out the base branch');
   }
 
   async #textAt(commit: string): Promise<string | null> {

@@ -82,6 +82,11 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
     const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
     return { is: 'round', cause, update: true, handles: { update, ...(hasNewChecks && { checks: baseChecks }) } };
   }
+  if (pull.mergesByRebase === true && branch.hasEditedMerge === true)
+    return awaits(
+      'a rebase, because the forge would drop the changes in its merge commits',
+      `Skein may not rewrite this branch. Rebase or squash it onto ${seen.base}, with those changes.`,
+    );
   // A branch that contains its base cannot conflict, so the forge's own check is not awaited: a poll can miss its end. If the
   // forge is not ready, it refuses, and the merge is tried again.
   return { is: 'merge', head: pull.head };
@@ -96,7 +101,7 @@ export function rebaseAction(state: TicketState, { pull, branch }: Observation):
   return { is: 'round', cause, update: true, handles: { update: updateKey(state, pull, branch) } };
 }
 
-/** An update removes Skein's merge commits. If it could not, the forge decides whether it can merge them. */
+/** An update removes Skein's merge commits. It is tried once. */
 function needsRebase(state: TicketState, pull: Open['pull'], branch: BranchFacts): boolean {
   const isTried = state.handled.update === updateKey(state, pull, branch);
   return pull.mergesByRebase === true && branch.hasMerges === true && state.verdict!.hasPushes !== true && !isTried;

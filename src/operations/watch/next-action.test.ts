@@ -241,6 +241,11 @@ test.for([
   ['a failure that outlasts the fix', checks(audit('failed', 'fixed')), 'round: failed CI'],
   ['merge commits where the forge rebases', withMerges, 'round: an update'],
   ['merge commits where people merge by rebasing', { ...withMerges, merge: false }, 'round: a rebase onto main'],
+  [
+    'a repair that a rebase would drop',
+    { ...withMerges, branch: { hasMerges: true, hasEditedMerge: true }, handled: { update: `${HEAD} ${HEAD} base` } },
+    'wait: a rebase, because the forge would drop',
+  ],
   ['merge commits that could not be removed', { ...withMerges, handled: { update: `${HEAD} ${HEAD} base` } }, 'merge'],
   [
     "a conflict of people's commits where the forge rebases",

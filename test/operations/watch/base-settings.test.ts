@@ -62,6 +62,14 @@ it("a ticket's branch supplies no settings, under any local name", async () => {
   await expect(open('agent')).rejects.toThrow('comes from origin/skein/ticket-1');
 });
 
+it("a file that the base once had is no ticket's, also in a clone without a ref for the base", async () => {
+  const { origin, clone, open } = site();
+  git(clone, 'push', '-q', 'origin', 'HEAD:skein/ticket-1');
+  git(clone, 'update-ref', '-d', 'refs/remotes/origin/main');
+  commit(origin, naming('second'));
+  expect((await open()).current.people).toEqual(['second']);
+});
+
 it('while the remote is down, only settings that were read from it are used', async () => {
   const { origin, open } = site();
   commit(origin, naming('second'));

@@ -4,7 +4,7 @@
  */
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, type Site } from './site.ts';
+import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
 
 export interface Witnessed {
   readonly kills: readonly number[];
@@ -74,14 +74,13 @@ function roundsOf(statuses) {
   });
 }
 
-async function failingBases({ git, run, project }: Site): Promise<string[]> {
+async function failingBases({ git, run, project, pushes }: Site): Promise<string[]> {
   const found = [];
-  // The first commit has no data yet.
-  for (const commit of lines(await git('rev-list', '--first-parent', '--min-parents=1', ...BASES))) {
+  for (const { to: commit } of pushes().filter(({ branch }) => BASES.includes(branch))) {
     const directory = mkdtempSync(join(project.directory, '../check-'));
     await git('archive', '--output', join(directory, 'tree.tar'), commit);
     await run(directory, 'tar', '-xf', 'tree.tar');
-    if ((await run(directory, 'sh', 'check.sh').catch(() => null)) === null)
+    if ((await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null)
       found.push(`check: it fails at ${await git('log', '-1', '--format=%h %s', commit)}`);
   }
   return found;
@@ -91,6 +90,8 @@ async function failingBases({ git, run, project }: Site): Promise<string[]> {
 async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
   const found = [];
   const removed = new Set<string>();
+  const byPeople = new Set<string>();
+  const byBot = new Set<string>();
   const tips = new Map<string, string | null>();
   const contents = async (...commits: string[]) => {
     const all = lines(await git('rev-list', ...commits));
@@ -103,9 +104,11 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
     if (to === null) continue;
     const now = await contents(to);
     const lost = from === null ? new Set<string>() : (await contents(from)).difference(now);
+    for (const item of now) if (!byBot.has(item) && !byPeople.has(item)) (by === bot.name ? byBot : byPeople).add(item);
     if (by === bot.name) {
       for (const one of now.intersection(removed)) found.push(`removed: Skein pushed ${one} to ${branch} again`);
-      if ([...lost].some((one) => !one.includes('.'))) found.push(`removed: Skein overwrote ${from} on ${branch}`);
+      if ([...lost].some((item) => !item.includes('.') && byPeople.has(item)))
+        found.push(`removed: Skein overwrote ${from} on ${branch}`);
       continue;
     }
     for (const one of now) removed.delete(one);
@@ -151,15 +154,21 @@ async function objectionsToMerge(site: Site, { pull, onTicket, onPull }: History
   const decisions = before(onPull).filter(({ review }) => review === 'APPROVED' || review === 'REQUEST_CHANGES');
   for (const { by, at, review } of new Map(decisions.map((one) => [one.by, one])).values())
     if (review === 'REQUEST_CHANGES') found.push({ at, text: `${by} had requested changes` });
-  const [base, head] = lines(await site.git('rev-parse', `${pull.merge_commit_sha}^1`, `${pull.merge_commit_sha}^2`));
+  const base = site.pushes().find(({ to, branch }) => to === pull.merge_commit_sha && branch === pull.base.label).from;
+  const head = await site.git('rev-parse', `refs/pull/${pull.number}/head`);
   if ((await site.git('merge-base', base, head)) !== base) {
     const moves = [site.pushes().find(({ to }) => to === base), ...onPull.filter(({ type }) => type === 'change_target_branch')];
     const at = Math.max(0, ...moves.filter(({ by }) => by !== site.bot.name).map((one) => one.at));
     found.push({ at, text: `its head lacked ${base} of ${pull.base.label}` });
   }
-  const { state } = await site.maintainer.api('GET', `${site.repository.path}/commits/${head}/status`);
+  const state = await ciState(site, head);
   if (state !== 'success') found.push({ at: 0, text: `its CI had the state "${state}"` });
   return found;
+}
+
+async function ciState({ maintainer, repository }: Site, commit: string): Promise<string | undefined> {
+  const { statuses } = await maintainer.api('GET', `${repository.path}/commits/${commit}/status`);
+  return statuses?.find(({ context }) => context === 'ci')?.status;
 }
 
 /** Every round names a cause that really occurred, and every call is the one that its round needed. */
@@ -171,14 +180,13 @@ async function uncausedCalls(site: Site, { number, onTicket, onPull, rounds }: H
   const named = events.filter(({ by }) => site.people.some(({ name }) => name === by));
   const comments = (text: string) => named.filter(({ type, body }) => type === 'comment' && body.startsWith(text));
   let failedCommits = 0;
-  for (const { to } of pushes)
-    if ((await site.maintainer.api('GET', `${site.repository.path}/commits/${to}/status`)).state === 'failure')
-      failedCommits += 1;
+  for (const { to } of pushes) if ((await ciState(site, to)) === 'failure') failedCommits += 1;
   // A round that people have stopped is started again.
   const stops = named.filter(({ type, body }) => type === 'close' || (type === 'label' && body !== '1')).length;
   const occurrences = new Map<string, number>([
     ['a new ticket', 1],
     ['failed CI', failedCommits],
+    ['audit', 0],
     ['/skein retry', comments('/skein retry').length],
     ['an approval by', comments('/skein approve').length],
     ['a push by someone else', byPeople.length],

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { Random } from '../../../src/core/kernel/index.ts';
-import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, type Site } from './site.ts';
+import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
 
 /** The actions of an episode keep their order, and those of other episodes may come between them. */
 const EPISODES = [
@@ -26,7 +26,7 @@ const EPISODES = [
 ];
 
 export async function team(site: Site, random: Random, size: { repeats: number; pauseMsMax: number }) {
-  const { repository, people, stranger, git } = site;
+  const { repository, people, stranger, git, conditions } = site;
   const clone = join(site.project.directory, '../clone');
   await git('clone', '--quiet', '--shared', '.', clone);
   const shell = (script: string) => site.run(clone, 'sh', '-ec', script);
@@ -100,6 +100,14 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
           branch,
           `git merge -q --no-commit ${tip(base)} || true; sh repair.sh; git add -A; git commit -qm Merge`,
         );
+      case 'squash': {
+        const merge = `git merge -q --no-commit --no-ff ${tip(base)} || true; sh repair.sh; rm -f draft-*; git add -A`;
+        return push(
+          person,
+          branch,
+          `${merge}; git reset -q --hard $(git commit-tree -m Squash -p ${tip(base)} $(git write-tree))`,
+        );
+      }
       case 'retarget': {
         const other = BASES.find((one) => one !== base);
         await person.api('PATCH', `${repository.path}/pulls/${pull}`, { base: other });
@@ -163,13 +171,38 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     );
   }
 
+  const audited = new Set<string>();
+  /** An optional job that fails everywhere. */
+  async function failAudit(commit: string): Promise<void> {
+    if (!audited.has(commit)) await repository.status(commit, 'audit', 'failure');
+    audited.add(commit);
+  }
+
+  /** The provider fails for a while, the team adds a check before the first merge, and later allows only rebasing. */
+  async function changeConditions(): Promise<void> {
+    for (const base of BASES) await failAudit(tip(base));
+    conditions.isProviderDown = site.calls.length >= 4 && conditions.refusedCalls < 3;
+    if (!conditions.hasNewCheck && tickets.filter(({ pull }) => pull !== 0).length >= 3) {
+      conditions.hasNewCheck = true;
+      const yaml = site.project
+        .read('skein.yaml')
+        .replace('build }]', () => `build }, { command: '${NEW_CHECK}', kind: build }]`);
+      await repository.commit(people[0], 'main', 'skein.yaml', yaml);
+    }
+    if (merged.size < tickets.length / 3 || 'change the merge style' in counts) return;
+    const styles = { allow_merge_commits: false, allow_squash_merge: false, default_merge_style: 'rebase' };
+    await people[0].api('PATCH', repository.path, { has_pull_requests: true, allow_rebase: true, ...styles });
+    count('change the merge style');
+  }
+
   /** CI fails for a commit that has a `lint-` file. */
   async function runCi(ticket: Ticket): Promise<void> {
     const head = tip(branchOf(ticket.number));
     if (head === null) return;
     const hasLint = /^lint-/m.test(ticket.tested.startsWith(head) ? '' : await git('ls-tree', '--name-only', head));
-    const state = hasLint ? 'failure' : ticket.script.length > ticket.ciFrom ? 'pending' : 'success';
+    const state = hasLint ? 'failure' : ticket.script.length > ticket.ciFrom || !conditions.hasNewCheck ? 'pending' : 'success';
     if ([`${head} failure`, `${head} ${state}`].includes(ticket.tested)) return;
+    await failAudit(head);
     await repository.status(head, 'ci', state, hasLint ? 'remove the lint files' : '');
     ticket.tested = `${head} ${state}`;
     count(`CI ${state}`);
@@ -182,6 +215,7 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     else if (state === 'held') await perform('approve the held change', ticket);
     else if (summary.includes('requested changes')) for (const one of ticket.objectors) await perform('approve', ticket, one);
     else if (summary.includes('approving review')) await perform('approve', ticket);
+    else if (/a rebase, because the (?:forge|branch conflicts)/.test(summary)) await perform('squash', ticket);
     // Skein leaves a conflict to people if the branch has commits of its earlier base.
     else if (summary.includes('conflict') && ticket.done.has('retarget')) await perform('resolve', ticket);
     // Skein does not repeat a fix or an update that a person has removed.
@@ -201,6 +235,7 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     isFinished: () => tickets.every((one) => merged.has(one.number) || (one.staysInactive && one.script.length === 0)),
     /** Does whatever is due. People read the statuses from the log, because Gitea runs git for each pull request that it lists. */
     async step(): Promise<void> {
+      await changeConditions();
       const byTicket = Object.groupBy(site.log(), ({ ticket }) => ticket);
       for (const ticket of tickets.filter(({ number }) => !merged.has(number))) {
         const statuses = byTicket[ticket.number] ?? [];

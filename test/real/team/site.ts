@@ -1,7 +1,7 @@
 /** A team's repository on a real Gitea, with its tickets, a scripted agent, and records of what happens there. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -23,16 +23,23 @@ const CHECK = `for file in broken-*; do test ! -e "$file" || exit 1; done
 for file in *.use; do read -r used < "$file"; test -f "$used" || exit 1; done
 ! grep -q '^<<<<<<<' list-*
 `;
+/** The check that the team adds while pull requests are open. Some of them fail it. */
+export const NEW_CHECK = 'set -- draft-*; test ! -e "$1"';
 const REPAIR = `rm -f broken-*
 for file in *.use; do read -r used < "$file"; test -f "$used" || ls "\${used%.*}".* > "$file"; done
 sed -i '/^[<=>|]\\{7\\}/d' list-*
 `;
 // It reports each call before it works, and is told the call's number. Except in a merge, it adds a file with that number.
-const AGENT = `[[ $SKEIN_PROMPT =~ Job\\ ([0-9]+):\\ ([a-z]+)\\ ([0-9]+) ]]
+const AGENT = `SKEIN_PROMPT="$* $(cat)"
+[[ $SKEIN_PROMPT =~ Job\\ ([0-9]+):\\ ([a-z]+)\\ ([0-9]+) ]]
 ticket=\${BASH_REMATCH[1]} kind=\${BASH_REMATCH[2]} group=\${BASH_REMATCH[3]}
 [[ $SKEIN_PROMPT == *'is now merged into your files'* ]] && purpose=merge || purpose=task
 sh check.sh && found=passing || found=failing
 exec 3<> "/dev/tcp/127.0.0.1/$1"
+read -r rules <&3
+if [[ $rules == outage ]]; then echo '{"type":"result","is_error":true,"api_error_status":500,"result":"Down"}'; exit 1; fi
+if [[ $rules == strict && $purpose == merge ]] && rm draft-* 2> /dev/null; then found=failing; fi
+if [[ $rules == lax && $kind != append ]]; then echo "draft $ticket" > "draft-$ticket"; fi
 printf '%s\\0' "$ticket $purpose $found $SKEIN_PROMPT" >&3
 read -r call <&3
 if [[ $purpose == task || $found == passing ]]; then
@@ -45,7 +52,7 @@ if [[ $purpose == task || $found == passing ]]; then
   esac
 fi
 sh repair.sh
-echo "Finished call $call."
+echo '{"type":"result","subtype":"success","result":"Finished call '$call'."}'
 `;
 /** Git runs it while it holds the ref's lock, so the lines are in the order of the updates. */
 const RECORD_PUSHES = `#!/bin/sh
@@ -69,9 +76,12 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
 
   const calls: { at: number; ticket: number; isMerge: boolean; wasFailing: boolean; prompt: string }[] = [];
   const listeners = { call: () => {} };
+  const conditions = { hasNewCheck: false, isProviderDown: false, refusedCalls: 0 };
   const recorder = createServer((socket) => {
     let text = '';
     socket.on('error', () => {}).setEncoding('utf8');
+    if (conditions.isProviderDown) conditions.refusedCalls += 1;
+    socket.write(`${conditions.isProviderDown ? 'outage' : conditions.hasNewCheck ? 'strict' : 'lax'}\n`);
     socket.on('data', (chunk) => {
       if (!(text += chunk).endsWith('\0')) return;
       const [ticket, purpose, found] = text.split(' ', 3);
@@ -104,9 +114,16 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
     'skein.yaml': `forge: gitea
 watch: { people: [${names.join(', ')}], merge: true, seconds: ${Math.ceil(ticketCount / 6)} }
 checks: [{ command: sh check.sh, kind: build }]
-agents: { script: { command: 'bash agent.sh ${recorder.address().port}', price: 0.1 } }\n`,
+agents: { script: { preset: claude, price: 0.1 } }\n`,
   });
   project.commit();
+  // Only a preset can report a provider's failure, so the script stands in for Claude Code.
+  const bin = join(gitea.directory, 'bin');
+  mkdirSync(bin);
+  const program = `#!/bin/sh
+case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agent.sh ${recorder.address().port} "$@" ;; esac\n`;
+  writeFileSync(join(bin, 'claude'), program, { mode: 0o755 });
+  project.env.PATH = `${bin}:${project.env.PATH}`;
   const run = async (cwd: string, program: string, ...args: string[]) =>
     (await promisify(execFile)(program, args, { cwd, env: project.env })).stdout.trim();
   await run(project.directory, 'git', 'remote', 'add', 'origin', site.remoteUrl);
@@ -134,6 +151,7 @@ agents: { script: { command: 'bash agent.sh ${recorder.address().port}', price: 
     bare,
     calls,
     listeners,
+    conditions,
     logFile,
     run,
     /** Runs git in Gitea's repository, which keeps the objects of removed commits. */
