@@ -31,7 +31,7 @@ const settings = { model, instructions: 'Help customers with their orders.', too
 // Set maxHistoryTokens to about three quarters of your model's context. A longer history is compacted.
 const support = chatAgent('support', settings, { price, maxHistoryTokens: 96_000, budget: { usd: 5, perMs: DAY_MS } });
 const retention = { maxAgeMs: 30 * DAY_MS }; // of the audit history; conversations stay
-const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS, retention, strictReplay: true }).open();
+const app = await fleet({ name: 'chat', agents: [support], retention, strictReplay: true }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.
 // To pass fields of the request to the agent, name them in bodyFields. They are stored with the turn.

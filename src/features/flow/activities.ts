@@ -67,7 +67,7 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendContext' | 'replayRules'> {
+interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
@@ -152,6 +152,7 @@ export class FlowActivities {
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
         ),
       replayRules: hooks.replayRules,
+      readThreads: hooks.readThreads,
       extendContext: hooks.extendContext,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
       findUncallable: (contract) =>

@@ -76,6 +76,8 @@ import { type ChooseAddress, requireUser, UserAddresses, userOfInput } from './u
 import { UserBlobs } from './user-blobs.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { type Charge, ChargeIntent } from './core/budgets.ts';
+import { sliceAnswer } from './thread-queries.ts';
+import { ThreadReader } from './thread-reader.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -149,7 +151,7 @@ export interface ClientPlace {
   readonly cluster?: ClusterServices | undefined;
 }
 
-export interface ClusterServices extends Pick<MessageAccess, 'parts'>, Pick<IdLookup, 'byName'> {
+export interface ClusterServices extends Pick<MessageAccess, 'parts' | 'threads'>, Pick<IdLookup, 'byName'> {
   /** Whether every node supports keys and ids per user. */
   hasUserAddresses(): boolean;
 }
@@ -166,6 +168,8 @@ export class FlowClient {
         return parts.length > 0 ? parts : findByChosenId(this.ids, id, user);
       }),
     byName: (name, scope, owner) => this.guard(() => this.ids.byName(name, scope, owner)),
+    threads: (query, from) =>
+      this.guard(async () => sliceAnswer(await (this.#threads ??= new ThreadReader(this.#port)).answer(query), from)),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
     deliver: ({ id }, name, data, key, person) =>
@@ -175,6 +179,7 @@ export class FlowClient {
   readonly waitingSends: WaitingSends = new WaitingSends();
   readonly userBlobs: UserBlobs;
   readonly #tails: StreamTails;
+  #threads: ThreadReader | undefined;
   readonly #port: FlowPort;
   /** The contracts that may be sent, by type. */
   readonly #inputs: ReadonlyMap<string, Contract>;

@@ -38,6 +38,7 @@ import type { FlowPort } from './port.ts';
 import type { ReplayObserver } from './replay-check.ts';
 import { lintHandlers } from './replay-lint.ts';
 import type { FlowServices } from './run-services.ts';
+import { joinSlices } from './thread-queries.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
@@ -216,6 +217,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
                 options.cluster?.hasUserAddresses() === false ? undefined : sender,
               )
           : undefined,
+        readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
         extendContext,
         replayRules,
         isolate: options.isolate,

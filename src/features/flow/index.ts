@@ -206,3 +206,15 @@ export type { StartedOperation } from './execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
 export type { FlowStatus } from './core/index.ts';
+export {
+  joinSlices,
+  runThreads,
+  sliceAnswer,
+  type ListedThread,
+  type ReadThreads,
+  type Thread,
+  type ThreadDeletion,
+  type ThreadEntry,
+  type ThreadMessage,
+} from './thread-queries.ts';
+export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';

@@ -6,6 +6,7 @@
 import type { Json } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from './approval-store.ts';
 import type { ApprovalDecision, Attributes, MessageWait, StoredError } from './core/index.ts';
+import type { ThreadQuery, ThreadSlice } from './thread-queries.ts';
 
 export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
 
@@ -69,6 +70,8 @@ export interface MessageAccess {
    * is newest first.
    */
   search(query: AttributeQuery): Promise<readonly string[]>;
+  /** Reads the threads of a chat. Returns the JSON text of the answer from the offset `from`. */
+  threads(query: ThreadQuery, from: number): Promise<ThreadSlice>;
   /** Waits for the next batches of a stream. Resolves with null if `stop` is stopped first. */
   read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null>;
   /**

@@ -13,6 +13,7 @@ import { aMessageId } from './send-options.ts';
 import type { MessageStream, StreamOptions } from './stream-events.ts';
 import { openStream, unknownMessage } from './stream-reader.ts';
 import { encodeValue } from './values.ts';
+import { joinSlices, type ReadThreads } from './thread-queries.ts';
 
 /**
  * The states in order of precedence. If a message has different states at several agents, the earliest in this list is reported.
@@ -122,7 +123,7 @@ export interface DescribesForUser {
 export function messageMethods(
   access: MessageAccess,
   signer: (file: string | null) => Operator | Promise<Operator>,
-): DescribesForUser & MessageMethods {
+): DescribesForUser & MessageMethods & { readonly readThreads: ReadThreads } {
   const decide = async (decision: ApprovalDecision['decision'], id: string, options: DecideOptions = {}): Promise<void> => {
     checkArgument(decision, 'approvalId', id, is.text);
     checkOptions<DecideOptions>(decision, options, { comment: aText(0, COMMENT_CHARS_MAX), by: aText(1, 100), key: is.path });
@@ -143,6 +144,7 @@ export function messageMethods(
     },
     find: (options) => find(limitToUser(access, options?.userKey), options),
     stream: (id, options) => openStream(access, id, options),
+    readThreads: (query) => joinSlices((from) => access.threads(query, from)),
     callback: (token, data) => callback(access, token, data),
     approve: (id, options) => decide('approve', id, options),
     reject: (id, options) => decide('reject', id, options),

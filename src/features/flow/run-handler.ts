@@ -65,6 +65,8 @@ import { NO_STATE, readState, stateChange, type StoredState } from './state-text
 import { acceptSpend, spendDetails, withoutOverlap } from './usage.ts';
 import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from './values.ts';
+import { hasThreads } from './core/threads.ts';
+import { runThreads } from './thread-queries.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -424,6 +426,8 @@ class HandlerRun implements SuspendedRun {
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
     storedMarkers.set(ctx.message, this.#execution.log.patches);
+    if (flow !== undefined && hasThreads(this.#plan))
+      runThreads.set(ctx.message, { read: flow.readThreads, flush: () => this.#publisher.flush() });
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;

@@ -11,6 +11,7 @@ import type { StepLink } from './execution-types.ts';
 import type { WriterSource } from './publisher.ts';
 import type { ReplayRules } from './replay-check.ts';
 import type { RunTrace } from './tracing.ts';
+import type { ReadThreads } from './thread-queries.ts';
 
 export interface RunIo {
   readonly idempotencyKey: string;
@@ -69,6 +70,7 @@ export interface FlowServices {
   readonly suspended: SuspendedRun | undefined;
   /** Keeps a suspended handler in memory, so that its next run needs no replay. */
   readonly keep: (suspended: SuspendedRun) => void;
+  readonly readThreads: ReadThreads;
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
   /** Returns why the contract cannot be called in this flow, or null if it can. */
   readonly findUncallable: (contract: Contract) => string | null;

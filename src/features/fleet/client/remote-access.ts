@@ -28,7 +28,7 @@ type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
 
-const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
+const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'threads', 'deliver', 'approvals', 'decide'];
 
 export function remoteAccess(request: Request): MessageAccess {
   const polls = new StreamPolls(request);

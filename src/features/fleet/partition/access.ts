@@ -16,6 +16,7 @@ import { notUpgraded } from '../../flow/user-addresses.ts';
 import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
+import { joinSlices, type ListedThread, sliceAnswer } from '../../flow/thread-queries.ts';
 
 export type ClusterAccess = MessageAccess & Pick<IdLookup, 'byName'>;
 
@@ -89,6 +90,12 @@ export function clusterAccess(
     },
     byName,
     search,
+    async threads(query, from) {
+      if (query.read === 'list')
+        return sliceAnswer(await askAll((access) => joinSlices<ListedThread[]>((offset) => access.threads(query, offset))), from);
+      const partition = hashToPartition(layout, { name: query.agent, order: 'key' }, JSON.stringify(query.key));
+      return partitionAccess(partition).threads(query, from);
+    },
     read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),
     deliver: (to, ...signal) => partitionAccess(to.partition!).deliver(to, ...signal),
     approvals: (id) => askAll((one) => one.approvals(id)),

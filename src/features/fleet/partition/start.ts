@@ -195,6 +195,7 @@ export async function startPartitions(
         cluster: {
           hasUserAddresses,
           parts: (id, user) => router.access.parts(id, user),
+          threads: (...args) => router.access.threads(...args),
           byName: (...args) => router.access.byName(...args),
         },
         telemetry: metrics,

@@ -19,6 +19,8 @@ import { findEnvelope } from '../users/ownership.ts';
 import { storedOutline } from '../users/partition-eraser.ts';
 import { scanRecords, stateRecordOwner } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
+import { hasThreads } from '../../flow/core/threads.ts';
+import { statelessThreads, threadViews } from './idle-threads.ts';
 
 const BATCH = 200;
 
@@ -29,6 +31,10 @@ export async function expireIdleStates(
   signal: AbortSignal,
 ): Promise<void> {
   const before = Date.now() - idleMs;
+  const isThread = (owner: string): boolean => {
+    const agent = agents.find(({ name }) => owner.startsWith(`${name}/`));
+    return agent === undefined || hasThreads(agent); // a removed agent may have been a chat
+  };
   const withWork = new Set<string>();
   /* oxlint-disable no-await-in-loop -- one partition and one batch at a time */
   for (const { store } of partitions) for await (const owner of ownersWithWork(store, agents)) withWork.add(stateUseKey(owner));
@@ -40,7 +46,10 @@ export async function expireIdleStates(
       const uses = await store.records({ room: FLOW_ACTOR, table: STATE_USE_TABLE, keys });
       const recent = new Set(uses.filter(({ value }) => Number(value) > before).map(({ key }) => key));
       const idleStates = states.filter(([owner], at) => isExpirable(owner) && !recent.has(keys[at]!) && !withWork.has(keys[at]!));
-      if (idleStates.length > 0) await expire({ idleStates });
+      const { threads = [], others = [] } = Object.groupBy(idleStates, ([owner]) => (isThread(owner) ? 'threads' : 'others'));
+      if (others.length > 0) await expire({ idleStates: others });
+      for (const state of threads)
+        await expire({ idleStates: [state], views: [...new Set(await Array.fromAsync(threadViews(store, state[0])))] });
     }
     // A key may have had messages but no state.
     for await (const records of inBatches(scanRecords(store, [FLOW_ACTOR, STATE_USE_TABLE]))) {
@@ -77,6 +86,7 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
 }
 
 async function* storedStates(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
+  yield* statelessThreads(store);
   let [owner, parts] = ['', 0];
   for await (const part of scanRecords(store, [FLOW_ACTOR, STATE_TABLE])) {
     const next = stateRecordOwner(part);

@@ -103,6 +103,7 @@ function createSimulatedFleet(world: World): SimulatedFleet {
   const access: MessageAccess = {
     parts: (id, user) => callFleet('describe', (client) => client.access.parts(id, user)),
     search: (query) => callFleet('find', (client) => client.access.search(query)),
+    threads: (query, from) => callFleet('find', (client) => client.access.threads(query, from)),
     read: (cursor, stop) => callFleet('stream', (client) => client.access.read(cursor, stop)),
     deliver(to, name, data) {
       const key = newKey();

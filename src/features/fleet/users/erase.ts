@@ -34,6 +34,7 @@ import type {
   UserErasure,
   UserExport,
 } from './types.ts';
+import { deleteThread } from './delete-thread.ts';
 
 type TracedLinks = Links & { readonly traces?: Traces };
 
@@ -170,6 +171,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
 export async function performFleetTask(holders: Holders, task: FleetTask, isRunning: boolean): Promise<unknown> {
   if (task.do === 'signal-contract') return holders.partitions[0]!.ask(task);
   if (task.do === 'memories' || task.do === 'amend') return (await import('./memories.ts')).performMemoryTask(holders, task);
+  if (task.do === 'delete-thread') return deleteThread(holders, task.deletion);
   if (task.do === 'repeat') return repeatErasures(holders, task.erasures, isRunning);
   const { erasure, by, via } = task;
   const complete = await completeErasures(holders.partitions);

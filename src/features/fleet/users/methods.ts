@@ -19,11 +19,15 @@ import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts
 import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
 import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type { ThreadDeletion } from '../../flow/thread-queries.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
   forgetUser(user: string, options?: ForgetUserOptions & OnBehalf): Promise<UserErasure>;
 };
+
+/** What `chatStore` needs in order to delete a chat. */
+type DeletesThreads = { deleteThread(deletion: ThreadDeletion): Promise<unknown> };
 
 type ForgetOptions = ForgetUserOptions & OnBehalf;
 
@@ -77,8 +81,12 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
 }
 
 /** The methods for the application. `signal` also records which field of a signal's contract names its user. */
-export function applicationMethods(service: UserService, flow: Pick<Flow, 'signal'>): ServedUsers & Pick<Flow, 'signal'> {
+export function applicationMethods(
+  service: UserService,
+  flow: Pick<Flow, 'signal'>,
+): DeletesThreads & ServedUsers & Pick<Flow, 'signal'> {
   return {
+    deleteThread: (deletion) => service.performUserTask({ do: 'delete-thread', deletion }),
     forgetUser: (user, by) => service.forgetUser(user, by),
     exportUser: (user) => service.exportUser(user),
     async signal(id: string, given: unknown, ...rest: unknown[]) {
@@ -100,12 +108,13 @@ export function withSignalContract<T>(
   return Promise.all([sent, service.performUserTask({ do: 'signal-contract', type, field })]).then(([outcome]) => outcome);
 }
 
-export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
+export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): DeletesThreads & ServedUsers {
   const ask = async <T>(op: UserRequest['op'], owner: string, user: string, options: ForgetOptions = {}): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
     return (await import('./jobs.ts')).runJob((job) => request({ op, ...options, user, ...job }));
   };
   return {
+    deleteThread: (deletion) => askRemoteFleet(request, { do: 'delete-thread', deletion }),
     async forgetUser(user, given) {
       const options = checkedOptions(given);
       const erasure = await ask<Omit<UserErasure, 'commonMemories'> & Partial<UserErasure>>(

@@ -2,7 +2,7 @@
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
-import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
+import { CALLBACK_PREFIX, type EndedView, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/values.ts';
 import type { Outcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
@@ -69,7 +69,13 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
   const byMessage = (table: string, segment: number): Map<string, ExportedRecord[]> =>
     Map.groupBy(records[table] ?? [], ({ key }) => key.split('/')[segment]!);
   const [steps, chunks, results] = [byMessage('step', 1), byMessage('chunk', 1), byMessage('result', 0)];
-  return messages
+  // The turns of a chat outlive the history that has their messages. Their streams have both the question and the answer.
+  const known = new Set<string>(messages.map(({ id }) => id));
+  const turns = [...byMessage('view', 0)].flatMap(([id, views]) => {
+    const view = views.find(({ value }) => isPlainObject(value))?.value as EndedView | undefined;
+    return view === undefined || known.has(id) || !chunks.has(id) ? [] : [{ id, time: view.time, type: view.type, data: null }];
+  });
+  return [...turns.toSorted((a, b) => a.time - b.time), ...messages]
     .filter(({ type }) => type !== 'skein.intent.learn.v1')
     .map(({ id, time, type, data }) => {
       const sections = {

@@ -9,6 +9,7 @@ import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
 import type { Amendment, ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
+import type { ThreadDeletion } from '../../flow/thread-queries.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {
@@ -119,6 +120,7 @@ export type PartitionTask =
   | { readonly do: 'links'; readonly user: string; readonly subject?: Subject }
   | SignalContractTask
   | ExpiryRequest
+  | ThreadTask
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
   | { readonly do: 'stop' | 'erase'; readonly subject: Subject }
@@ -138,6 +140,12 @@ export type PartitionTask =
       readonly by: string;
     };
 
+/** A step in the deletion of a chat. See `delete-thread.ts`. */
+export type ThreadTask = { readonly do: 'thread'; readonly deletion: ThreadDeletion } & (
+  | { readonly phase: 'note' | 'states' }
+  | { readonly phase: 'finish'; readonly blobs: readonly string[]; readonly at: number }
+);
+
 /** Records which field of a signal's contract names its user. */
 export interface SignalContractTask {
   readonly do: 'signal-contract';
@@ -152,6 +160,7 @@ export type FleetTask =
   /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
   | { readonly do: 'repeat'; readonly erasures: readonly ErasureNote[] }
   | SignalContractTask
+  | { readonly do: 'delete-thread'; readonly deletion: ThreadDeletion }
   | MemoryTask;
 
 /** Lists the memories of the user with this hash and the common ones among `ids`, or corrects or erases one memory. */

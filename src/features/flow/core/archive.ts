@@ -164,8 +164,8 @@ export class Archive {
   }
 
   /** Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is `<agent>/<message id>`. */
-  expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects): void {
-    if (view === undefined) return;
+  expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects, isUnthreaded = false): void {
+    if (view === undefined || view.thread !== undefined) return;
     const { time, attributes = {}, batches = 0, name, isNameIndexed } = view;
     const indexed = isNameIndexed === true && { name: name!, isNameIndexed };
     out.put(RESULT_AGE_TABLE, `${String(now).padStart(TIME_DIGITS, '0')}view/${item}`, {
@@ -174,8 +174,18 @@ export class Archive {
       attributes,
       batches,
       ...indexed,
+      ...(isUnthreaded && { isUnthreaded }),
     });
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
+  }
+
+  /** Deletes a view of a thread at once, and leaves its stream, which nothing can read without it, to the next sweep. */
+  dropView(view: ExpiredView, now: Millis, out: ColdEffects): void {
+    const left = deleteView(view, 0, out);
+    if (left === null) return;
+    out.put(RESULT_AGE_TABLE, `${'0'.repeat(TIME_DIGITS)}view/${view.item}`, left as unknown as Json);
+    this.#isSweeping = true;
+    out.timer(EXPIRY, now);
   }
 
   /** Handles the timer `EXPIRY`. The actor also sets that timer when it loads, because the limits may have been lowered. */
@@ -192,12 +202,18 @@ export class Archive {
    * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
    * A result is kept for as long as the item that started its message `mayContinue` and has not received it.
    */
-  deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects, mayContinue: (item: string) => boolean): void {
+  deleteExpired(
+    records: readonly StoredRecord[],
+    now: Millis,
+    out: ColdEffects,
+    mayContinue: (item: string) => boolean,
+    isKept: (view: ExpiredView) => boolean = () => false,
+  ): void {
     this.#isSweeping = records.length > 0;
     let deletesLeft = BATCH_DELETES_MAX;
     for (const { key, value } of records) {
       const at = Number(key.slice(0, TIME_DIGITS));
-      if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
+      if (!isDropped(at, value) && at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const { parent } = value as { readonly parent?: string };
       const view = value === true || parent !== undefined ? null : (value as unknown as ExpiredView);
       const resultKey = key.slice(TIME_DIGITS);
@@ -207,7 +223,7 @@ export class Archive {
         if (parent !== undefined) out.put(RESULT_HOLD_TABLE, resultKey, null);
       }
       // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
-      out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
+      out.put(RESULT_AGE_TABLE, key, (view === null || isKept(view) ? null : deleteView(view, deletesLeft, out)) as Json);
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }
     if (this.#isSweeping) this.readExpired(out);
@@ -246,4 +262,10 @@ function indexResult(key: string, time: Millis, parent: string | undefined, out:
   const ageKey = String(time).padStart(TIME_DIGITS, '0') + key;
   out.put(RESULT_AGE_TABLE, ageKey, parent === undefined ? true : { parent });
   if (parent !== undefined) out.put(RESULT_HOLD_TABLE, key, ageKey);
+}
+
+/** Whether a record of `RESULT_AGE_TABLE` is from `dropView`, and so is due whatever `keepResultsMs` is. */
+function isDropped(at: number, value: Json): boolean {
+  const { item, attributes } = value as Partial<ExpiredView>;
+  return at === 0 && item !== undefined && attributes === undefined;
 }

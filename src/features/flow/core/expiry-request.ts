@@ -3,6 +3,8 @@ export interface ExpiryRequest {
   readonly do: 'expire';
   /** States that seem idle, each with its `<agent>/<lane>` and the number of its parts. */
   readonly idleStates?: readonly (readonly [owner: string, parts: number])[];
+  /** The keys of the views that expire with the only one of `idleStates`, which is that of a thread. */
+  readonly views?: readonly string[];
   /** Keys of `STATE_USE_TABLE` that seem too old to matter. */
   readonly uses?: readonly string[];
   /**

@@ -11,8 +11,14 @@ import { isSystemAgent } from './plan.ts';
 import { STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner, type States } from './state.ts';
 import { hashStateOwner, USER_TABLE } from './user-index.ts';
 import type { Workload } from './workload.ts';
+import { hasThreads } from './threads.ts';
+import { type EndedView, type ExpiredView, VIEW_TABLE } from './views.ts';
+import { anonymousUser } from './users.ts';
 
 export const EXPIRE_READ = '#expire ';
+const VIEWS_READ = `${EXPIRE_READ}views `;
+const TURN_READ = `${EXPIRE_READ}turn `;
+const VIEWS_PER_READ = 500;
 /** The key in the user index whose value is the time at which its last search ended. */
 export const SWEPT_KEY = 'swept';
 /** The key in the user index whose value is the `marks` of the last request to expire outputs. */
@@ -70,10 +76,28 @@ export class Expiry {
     out.read(key, { table: index === undefined ? STATE_USE_TABLE : USER_TABLE, keys: [...new Set(keys)] });
   }
 
+  /**
+   * Whether an expired view stays, because it may be a turn of a chat that Skein 0.4.0 stored. A page's turn is one. Any other view
+   * is read, and deleted after all unless it is of a user's completed turn, which the chat's state lists.
+   */
+  sparesTurn({ item, attributes, isUnthreaded }: ExpiredView, out: ColdEffects): boolean {
+    const [agent, id] = item.split('/');
+    if (attributes === undefined || isUnthreaded === true || !hasThreads(this.#work.lines.get(agent!)?.agent)) return false;
+    if (!('digest' in attributes)) out.read(TURN_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
+    return true;
+  }
+
   read({ key, records }: RecordsInput, now: Millis, out: ColdEffects): void {
-    const { index, idleStates = [] } = this.#requests.get(key)!;
+    if (key.startsWith(TURN_READ))
+      return this.#dropViews(
+        records.filter((record) => !isCompletedForUser(record)),
+        now,
+        out,
+      );
+    if (key.startsWith(VIEWS_READ)) return this.#dropViews(records, now, out);
+    const { index, idleStates = [], views = [] } = this.#requests.get(key)!;
     this.#requests.delete(key);
-    if (index === undefined) return this.#deleteIdle(idleStates, records, now, out);
+    if (index === undefined) return this.#deleteIdle(idleStates, views, records, now, out);
     for (const { key: entry, value } of records)
       if (index.become !== 'deleted') out.put(USER_TABLE, entry, index.become === 'used');
       else if (value === false) out.put(USER_TABLE, entry, null);
@@ -81,6 +105,7 @@ export class Expiry {
 
   #deleteIdle(
     states: NonNullable<ExpiryRequest['idleStates']>,
+    views: readonly string[],
     uses: readonly StoredRecord[],
     now: Millis,
     out: ColdEffects,
@@ -99,6 +124,9 @@ export class Expiry {
     }
     const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
     for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
+    // After a crash, the next search finds the views of a thread that has no state.
+    for (let from = 0; idle.length > 0 && from < views.length; from += VIEWS_PER_READ)
+      out.read(VIEWS_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: views.slice(from, from + VIEWS_PER_READ) });
     // The entry names each state by a hash, because an ordering key may be personal data.
     const owners = idle.map(([owner]) => owner);
     for (const agent of new Set(owners.map((owner) => owner.slice(0, owner.indexOf('/'))))) {
@@ -107,9 +135,20 @@ export class Expiry {
     }
   }
 
+  #dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    for (const { key, value } of records)
+      this.#work.archive.dropView({ ...(value as unknown as EndedView), item: key.split('/').toReversed().join('/') }, now, out);
+  }
+
   #recordUse(item: Item, now: Millis, out: ColdEffects): void {
     const [{ agent, remote }, lane] = [item.record, this.#work.laneFor(item)];
-    if (remote === undefined && lane !== item.id && this.#states.isUsedBy(agent) && isExpirable(`${agent}/${lane}`))
+    const isStateful = this.#states.isUsedBy(agent) || hasThreads(this.#work.queueFor(item).agent);
+    if (remote === undefined && lane !== item.id && isStateful && isExpirable(`${agent}/${lane}`))
       out.put(STATE_USE_TABLE, stateUseKey(`${agent}/${lane}`), now);
   }
+}
+
+function isCompletedForUser({ value }: StoredRecord): boolean {
+  const { user, error, remote } = value as unknown as EndedView;
+  return typeof user === 'string' && !user.startsWith(anonymousUser('')) && error === undefined && remote === undefined;
 }

@@ -68,7 +68,7 @@ import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowSt
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
 import { linkToUser, traceCall, USER_TABLE } from './user-index.ts';
-import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
+import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
 import { namedUser, userFromSession, pickUser, withUser } from './users.ts';
@@ -373,7 +373,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       )
     )
       return;
-    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key));
+    const isTurn = (view: ExpiredView): boolean => this.#expiry.sparesTurn(view, out);
+    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key), isTurn);
     coldRetained.forgetParents();
   }
 

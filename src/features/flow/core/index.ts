@@ -211,3 +211,14 @@ export {
 } from './views.ts';
 export type { Origin } from './input-options.ts';
 export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
+export {
+  hasThreads,
+  privateKey,
+  threadMode,
+  threadOwner,
+  threadPrefix,
+  type ThreadPlace,
+  type Threaded,
+  userThreadsPrefix,
+} from './threads.ts';
+export { anonymousUser } from './users.ts';

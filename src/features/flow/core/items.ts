@@ -20,6 +20,7 @@ import type { Attributes } from './input-options.ts';
 import { readLane } from './layout.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
+import type { ThreadPlace } from './threads.ts';
 
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
@@ -52,6 +53,8 @@ export interface Crashes {
 export interface View {
   /** When the message was sent. */
   readonly time: Millis;
+  /** Set if the view is kept for as long as its thread. */
+  thread?: ThreadPlace;
   name?: string;
   /** Set if the attribute index lists its chosen id, so that it is found without its user. */
   isNameIndexed?: true;

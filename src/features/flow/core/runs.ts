@@ -51,10 +51,11 @@ import { type StateChange, stateOwner, States } from './state.ts';
 import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import { linkToUser, linkState } from './user-index.ts';
-import { applyWrite, discardStream } from './views.ts';
+import { addToThread, applyWrite, discardStream } from './views.ts';
 import { inheritedOptions, type Workload } from './workload.ts';
 import { pickUser, userSession, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
+import { hasThreads } from './threads.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -206,6 +207,8 @@ export class Runs {
       run: record.run,
       ...work.approvals.approvalState(item.id),
     };
+    // A call, a retry and a message that an earlier release accepted join their thread here.
+    if (hasThreads(queue.agent)) addToThread(item, work.items, out);
     if (version !== undefined) payload.edition = version;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;

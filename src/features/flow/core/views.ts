@@ -6,11 +6,14 @@
  * An item is one message at one agent, with the key `<agent>/<message id>`. Views are on-disk records that are kept after their
  * item has ended, for as long as results are. An item that uses none of these features has no view.
  */
-import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Attributes } from './input-options.ts';
 import type { Item, Items, View } from './items.ts';
 import type { Ending, StreamWrite } from './steps.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import { THREAD_NAME, threadIndexKeys } from './threads.ts';
+import { anonymousUser } from './users.ts';
 
 /** Has an `EndedView` under `<id>/<agent>`, and the status as JSON text under `<id>/<agent>/status`. */
 export const VIEW_TABLE = 'view';
@@ -48,8 +51,10 @@ export interface EndedView extends View {
 }
 
 /** What remains to be deleted of a view that has expired. */
-export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches' | 'name' | 'isNameIndexed'> {
+export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches' | 'name' | 'isNameIndexed' | 'thread'> {
   readonly item: string;
+  /** Set for a message of a chat that is in no thread, to tell it from a turn of Skein 0.4.0. */
+  readonly isUnthreaded?: true;
 }
 
 export function chunkKey(itemKey: string, number: number): string {
@@ -96,6 +101,19 @@ export function setAttributes({ key, record }: Item, attributes: Attributes, out
   view.attributes = attributes;
 }
 
+/** Makes the view of a user's message a part of its thread, unless it already is. */
+export function addToThread(item: Item, items: Items, out: Effects): void {
+  const { record, message } = item;
+  const { user, at, order, orderingKey } = record;
+  if (record.view?.thread !== undefined || user === undefined || user === anonymousUser(record.correlation)) return;
+  const key = JSON.parse(orderingKey!) as string;
+  const name = getField(message?.data, THREAD_NAME);
+  const thread = { key, name: typeof name === 'string' ? name : key, user: userHash(user), at, order };
+  record.view = { time: message?.time ?? at, ...record.view, thread };
+  items.save(item);
+  for (const indexKey of threadIndexKeys(item.key, thread)) out.put(ATTRIBUTE_TABLE, indexKey, thread);
+}
+
 /** Indexes the chosen id of a user's message. Its own id cannot be derived from that alone. */
 export function indexName({ key, record: { view, user } }: Item, out: Effects): void {
   if (user === undefined || view?.name === undefined || view.isNameIndexed === true) return;
@@ -130,6 +148,8 @@ export function deleteView(expired: ExpiredView, limit: number, out: Effects): E
   out.put(VIEW_TABLE, viewKey(item), null);
   out.put(VIEW_TABLE, viewKey(item) + STATUS_SUFFIX, null);
   for (const key of indexKeys(item, expired)) out.put(ATTRIBUTE_TABLE, key, null);
+  for (const key of expired.thread === undefined ? [] : threadIndexKeys(item, expired.thread))
+    out.put(ATTRIBUTE_TABLE, key, null);
   const left = Math.max(0, batches - limit);
   for (let number = batches; number > left; number--) out.put(CHUNK_TABLE, chunkKey(item, number), null);
   return left === 0 ? null : { item, time, batches: left };

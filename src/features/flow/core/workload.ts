@@ -62,8 +62,9 @@ import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { linkToUser, linkMessage, traceUser } from './user-index.ts';
 import { pickUser, withUser } from './users.ts';
-import { indexName, setAttributes, storeEndedView } from './views.ts';
+import { addToThread, indexName, setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
+import { hasThreads, inPrivateThread } from './threads.ts';
 
 const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
 const TRACKED_INPUTS_MAX = 4_096; // the number of recent inputs whose loops are counted
@@ -267,7 +268,10 @@ export class Workload implements Lifecycle {
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
   route(given: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
-    const message = withUser(given, this.contracts.get(given.type) ?? {});
+    const contract = this.contracts.get(given.type);
+    // A retried dead letter has its user already, and stays in its thread.
+    const isRetry = route.only !== undefined && route.options === undefined;
+    const message = withUser(isRetry ? given : inPrivateThread(given, contract), contract ?? {});
     linkMessage(given, message, out);
     const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#receivers.get(message.type) ?? []) : [only]) {
@@ -311,6 +315,7 @@ export class Workload implements Lifecycle {
     if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
     indexName(item, out);
+    if (mayWait && hasThreads(this.queueFor(item).agent)) addToThread(item, this.items, out);
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
     // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
     if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
@@ -511,7 +516,14 @@ export class Workload implements Lifecycle {
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
       // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
       const openCallee = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
-      const callee = openCallee ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...fields }, now, out);
+      const callee =
+        openCallee ??
+        this.#add(
+          agent,
+          inPrivateThread({ id: id ?? context.nextId(), type, data, ...fields }, this.contracts.get(type)),
+          now,
+          out,
+        );
       callee.record.caller =
         kind === 'call'
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
@@ -658,7 +670,10 @@ export class Workload implements Lifecycle {
     this.keyLimits.release(item, now, out);
     if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
-    if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out);
+    // A turn that 0.4.0 began may be stopped without running again.
+    const isChat = hasThreads(this.queueFor(item).agent);
+    if (isChat && isQueued(item)) addToThread(item, this.items, out);
+    if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out, isChat);
     this.partition?.spans.touch(item.record.correlation);
     if (!isRetained) this.recovery.release(item);
     this.onRemoved(item, now, out);

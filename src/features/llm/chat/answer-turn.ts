@@ -1,16 +1,22 @@
 /** The handler of a chat agent: it appends the user's message to the history, lets the SDK answer, and stores the new history. */
-import { type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
+import { InvalidDataError, type OptionRule } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
+import { privateKey } from '../../flow/core/threads.ts';
+import { anonymousUser } from '../../flow/core/users.ts';
+import { asFinal } from '../../flow/failures.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { findRefusal } from '../refusal.ts';
 import { toPieces } from './attachments.ts';
 import { ClientTools } from './client-tools.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
-import type { HistoryFormat } from './compaction-rule.ts';
+import { adoptTurns, applyChange, type StoredMessage } from './earlier-turns.ts';
+import { type FinishedMessage, FinishedMessages } from './finished-messages.ts';
 import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts';
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
+import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
+import { questionId, writeEarlier } from './turn-stream.ts';
 
 /** A turn that compaction has emptied keeps its ids, so that the user can still edit it. Only the newest ones are kept. */
 const EMPTY_TURNS_MAX = 1_000;
@@ -34,6 +40,13 @@ export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<It
   readonly memory?: boolean | ChatMemoryOptions<Model>;
   /** Returns the `metadata` of an answer for the page, as JSON. It runs as a step when the answer is complete. Default: none. */
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
+  /** Lets all users who name the same chat through `forUser` share one history. Default: false. */
+  readonly group?: boolean;
+  /**
+   * Receives each message of a user, and each answer when it has ended, for your own database. A crash or a retry can repeat a
+   * call, so write by the message's id. Default: none.
+   */
+  readonly onMessage?: (finished: FinishedMessage) => unknown;
 }
 
 /** What an adapter needs in order to answer a turn. */
@@ -48,42 +61,60 @@ export interface TurnRun<Item, O> {
 }
 
 /** What differs between SDKs. `Item` is an entry of the SDK's history, and `O` are the adapter's options. */
-export interface ChatSdk<Item, O> {
+export interface ChatSdk<Item, O> extends ItemFactory<Item> {
   /** The validation rules of the adapter's own options. */
   readonly rules: Readonly<Record<string, OptionRule>>;
-  readonly format: HistoryFormat<Item>;
-  userItem(message: ChatMessage): Item;
   /** Runs the model on the history. `items` are appended to the history. */
   answer(
     run: TurnRun<Item, O>,
   ): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }>;
 }
 
-export interface Turn<Item> extends Pick<ChatMessage, 'messageId'> {
-  readonly id: string;
-  readonly items: Item[];
-  /** A hash of the turn's user, if all earlier turns of the chat were theirs too. */
-  readonly onlyUser?: string;
-}
-
 export async function answerTurn<Item, O extends DurableOptions>(
   sdk: ChatSdk<Item, O>,
   { chat, adapter: options }: { readonly chat: ChatOptions<Item>; readonly adapter: O },
-  message: ChatMessage,
+  given: StoredMessage,
   stateCtx: AgentContext<Turn<Item>[]>,
 ): Promise<string> {
   const ctx = stateCtx as AgentContext;
   turnMessages.add(ctx.message);
-  const turns = withMessage(stateCtx.state, ctx.message.id, message, sdk);
-  const user = sha256Hex(JSON.stringify([message.chat, ctx.message.user ?? null])).slice(0, 16);
-  const isOneUser = stateCtx.state.length === 0 || stateCtx.state.at(-1)!.onlyUser === user;
-  if (isOneUser) turns.push({ ...turns.pop()!, onlyUser: user });
+  const { skeinThread: name, skeinChange: change, ...sent } = given;
+  const user = userTag(given.chat, ctx.message.user);
+  const last = stateCtx.state.at(-1);
+  const isOneUser = last === undefined || last.onlyUser === user;
+  const compaction = new Compaction(ctx, sdk.format, chat);
+  // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
+  if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
+    const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);
+    const isPrivate = last?.isPrivate === true || last?.messageId !== undefined;
+    if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined))
+      throw asFinal(new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`));
+  }
+  if (change !== undefined) {
+    const changed = applyChange(ctx, stateCtx.state, given.chat, change, sdk);
+    stateCtx.setState(withItems(changed, await compaction.forState(changed.map(({ items }) => items))));
+    return '';
+  }
+  // The application gets the `chat` that was sent, which for a page is the key.
+  const message: ChatMessage = name === undefined || sent.messageId !== undefined ? sent : { ...sent, chat: name };
   // The files come first, so that a reader has the whole message when it reaches the text.
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);
   void ctx.write({ type: 'user', text: message.text, ...(message.metadata !== undefined && { metadata: message.metadata }) });
 
+  const finished = new FinishedMessages(ctx, given, chat.onMessage);
+  await finished.begin();
+  const copied = name === undefined ? [] : await adoptTurns(ctx, stateCtx.state, name, sdk, chat.compact !== undefined);
+  const stored = [...stateCtx.state, ...copied];
+  const turns = withMessage(stored, ctx.message.id, message, sdk);
+  const adopted = copied.at(-1)?.id ?? last?.adopted;
+  turns.push({
+    ...turns.pop()!,
+    ...(isOneUser && { onlyUser: user }),
+    ...(name !== undefined && { isPrivate: true }),
+    ...(adopted !== undefined && { adopted }),
+  });
+
   const memory = await TurnMemory.recall(ctx, chat.memory, message);
-  const compaction = new Compaction(ctx, sdk.format, chat);
   const client = message.messageId === undefined || options.stream === false ? undefined : new ClientTools(ctx);
   const calledTools: string[] = [];
   const hooks: TurnHooks = {
@@ -94,7 +125,11 @@ export async function answerTurn<Item, O extends DurableOptions>(
     describePrompt: () => ({
       background: memory?.background,
       isOneUser,
-      isRewritten: compaction.hasCompacted || (message.unfinished ?? []).length > 0,
+      isRewritten:
+        compaction.hasCompacted ||
+        copied.length > 0 ||
+        last?.id.startsWith('import-') === true ||
+        (message.unfinished ?? []).length > 0,
     }),
   };
   const uncompacted = turns.map(({ items }) => items);
@@ -107,24 +142,43 @@ export async function answerTurn<Item, O extends DurableOptions>(
     // state only by what that turn appends.
     history = history.with(newest, [...history[newest]!, ...(JSON.parse(JSON.stringify(items)) as Item[])]);
     ({ text } = answer);
+    if (options.stream === false && ctx.patched('skein: whole answer')) void ctx.write(text);
     await writeMetadata(ctx, chat, { message, ...answer });
     await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options);
   } catch (error) {
     const refusal = findRefusal(error);
-    if (refusal === undefined) throw error;
+    if (refusal === undefined) {
+      await finished.fail();
+      throw error;
+    }
     publishRefusal(ctx, refusal);
     // A refused message must not reach the model with the next one, not even in a summary, nor trip the guardrail again.
     // The guardrail may have objected to an unfinished turn, which it had not judged before, so those are left out too.
-    const isUnjudged = (i: number): boolean => i === newest || !stateCtx.state.some(({ id }) => id === turns[i]!.id);
+    const isUnjudged = (i: number): boolean => i === newest || !stored.some(({ id }) => id === turns[i]!.id);
     if (refusal.stage === 'input') history = uncompacted.map((items, i) => (isUnjudged(i) ? [] : items));
     else history = history.with(newest, [...history[newest]!, sdk.format.item('assistant', refusalNote(calledTools))]);
   }
 
   const kept = await compaction.forState(history);
   if (compaction.hasCompacted) ctx.setAttributes({ compacted: true });
-  const firstKept = Math.max(0, kept.findIndex((items) => items.length > 0) - EMPTY_TURNS_MAX);
-  stateCtx.setState(turns.map((turn, i) => ({ ...turn, items: kept[i]! })).slice(firstKept));
+  let next = turns;
+  // The replay of a turn that Skein 0.4.0 has recorded must give the same state.
+  if (name !== undefined || ctx.patched('skein: kept turns')) {
+    // The state may be the only copy of a turn of that release, so the stream gets those turns before they are shortened.
+    const unkept = stored.filter(({ isKept }) => isKept !== true);
+    const isShortened = compaction.hasCompacted || [message, ...(message.unfinished ?? [])].some(({ replaces }) => replaces);
+    if (isShortened && (isOneUser || message.messageId !== undefined)) writeEarlier(ctx, unkept.splice(0).map(fromItems));
+    const remaining = new Set(unkept);
+    next = turns.map((turn) => (remaining.has(turn) ? turn : { ...turn, isKept: true }));
+  }
+  await finished.complete();
+  stateCtx.setState(withItems(next, kept));
   return text;
+}
+
+function withItems<Item>(turns: readonly Turn<Item>[], kept: readonly Item[][]): Turn<Item>[] {
+  const firstKept = Math.max(0, kept.findIndex((items) => items.length > 0) - EMPTY_TURNS_MAX);
+  return turns.map((turn, i) => ({ ...turn, items: kept[i]! })).slice(firstKept);
 }
 
 /** The stored turns, followed by those that were stopped or have failed since, and by the new message. */
@@ -139,7 +193,7 @@ function withMessage<Item, O>(
     // Find the turn to replace, or -1 for none. A retried dead letter replaces nothing: it is already in the history as an
     // unfinished turn, and must not remove the turns that followed it.
     const replacedIndex =
-      replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => turn.messageId === messageId);
+      replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => questionId(turn) === messageId);
     if (replacedIndex >= 0) turns.length = replacedIndex;
     turns.push({ id, ...(messageId !== undefined && { messageId }), items });
   };

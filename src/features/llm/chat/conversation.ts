@@ -1,65 +1,84 @@
 /**
  * One user's chat with a chat agent, as the HTTP handler sees it from outside the fleet. Each turn (a user's message and its
- * answer) is one message of the fleet. A chat's turns are found by the attribute `chat`, a hash of the agent's contract, the user
- * and the chat id. The turn's stream has the user's files, then their text as a chunk of type `user`, and then the answer.
+ * answer) is one message of the fleet. The chat's key is a hash of the agent's contract, the user and the chat id, and
+ * a page's turns have it as the attribute `chat`. The user's turns under the plain chat id belong to the conversation too.
  * `messageId` is the id that the browser gave the user's message.
  * A turn is open until it has completed, failed or been cancelled.
  */
 import { randomUUID } from 'node:crypto';
-import { sha256Hex } from '../../../core/kernel/index.ts';
+import { is, type Json, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { CHAT_USER_PERSON } from '../../flow/core/approvals.ts';
+import { userKey } from '../../../core/protocol/user-key.ts';
+import type { StreamEntry } from '../../flow/core/index.ts';
+import { privateKey } from '../../flow/core/threads.ts';
+import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../flow/thread-queries.ts';
 import type { Flow } from '../../flow/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
-import { fromPieces, omittedFile } from './attachments.ts';
+import { omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
-import type { ChatMessage, UnfinishedTurn } from './message.ts';
-import { withoutUnjudged } from './refused-turn.ts';
-import {
-  type EndState,
-  buildMetadata,
-  buildUiParts,
-  type UiChunk,
-  UiChunks,
-  type UiPart,
-  withoutRetracted,
-  REFUSAL_PART,
-} from './ui-chunks.ts';
+import { undefinedIfUnsupported } from './earlier-turns.ts';
+import { chatContract, type ChatMessage, type UnfinishedTurn } from './message.ts';
+import { ownTurns, type Turn, userTag } from './model-view.ts';
+import { messagesInOrder, type OwnThread, readHistory } from './page-history.ts';
+import { decodeTurn, findQuestion, isPrompt, type Question, type TurnContent, type UiMessage } from './turn-stream.ts';
+import type { ChatAgent } from './turns.ts';
+import { type EndState, buildUiParts, type UiPart } from './ui-chunks.ts';
 
 const PERSON_CHARS_MAX = 100;
 const PAGE_TURNS = 32;
 const PROMPT_WAIT_MS = 500;
+const NO_CONTENT: TurnContent = { question: undefined, chunks: [], earlier: [] };
 
 /** An open fleet, or a client from `connectFleet`. */
 export type ChatFleet = Pick<Flow, 'stream' | 'describe' | 'find' | 'cancel' | 'approvals' | 'approve' | 'reject'> & {
   send(contract: Contract<ChatMessage, string>, data: ChatMessage, options: object): Promise<{ readonly id: string }>;
   /** Needed for tools that run in the browser. */
   signal?(id: string, signal: string, data: unknown, key: string): Promise<boolean>;
+  /** @internal */
+  readonly readThreads?: ReadThreads;
+  /** @internal */
+  deleteThread?(deletion: ThreadDeletion): Promise<unknown>;
 };
 
 export type TurnInfo = Awaited<ReturnType<Flow['describe']>>;
 
-export interface UiMessage {
-  readonly id: string;
-  readonly role: 'user' | 'assistant';
-  readonly parts: readonly UiPart[];
-  readonly metadata?: unknown;
-}
+export type ServedChat = Pick<ChatAgent, 'contract' | 'mayHaveSummary'>;
 
-/** What the user has posted. */
-export type Question = Pick<ChatMessage, 'text' | 'files' | 'body' | 'metadata'>;
+export const aFleet: OptionRule = is.rule(
+  'an open fleet or the result of connectFleet()',
+  (value) => typeof (value as Partial<ChatFleet> | null)?.stream === 'function',
+);
+export const aChatAgent: OptionRule = is.rule(
+  'the result of chatAgent(), or its name',
+  (value) => typeof value === 'string' || (value as Partial<ChatAgent> | null)?.contract !== undefined,
+);
+
+export function toServedChat(agent: ChatAgent | string): ServedChat {
+  return typeof agent === 'string' ? { contract: chatContract(agent) } : agent;
+}
 
 export class Conversation {
   readonly fleet: ChatFleet;
+  readonly key: string;
   readonly #contract: Contract<ChatMessage, string>;
+  readonly #mayHaveSummary: boolean;
   readonly #user: string;
-  readonly #key: string;
+  readonly #name: string;
 
-  constructor(fleet: ChatFleet, contract: Contract<ChatMessage, string>, user: string, chatId: string) {
+  constructor(fleet: ChatFleet, { contract, mayHaveSummary = true }: ServedChat, user: string, chatId: string) {
     this.fleet = fleet;
+    this.key = privateKey(contract.type, user, chatId);
     this.#contract = contract;
+    this.#mayHaveSummary = mayHaveSummary;
     this.#user = user;
-    this.#key = sha256Hex(JSON.stringify([contract.type, user, chatId])).slice(0, 40);
+    this.#name = chatId;
+  }
+
+  /** The page's last turn, unless it has ended and a program has added another since. */
+  async resumable(): Promise<TurnInfo | undefined> {
+    const turn = await this.latest();
+    return turn === undefined || isOpen(turn) || messagesInOrder(await this.threads()).at(-1)?.id === turn.id ? turn : undefined;
   }
 
   async latest(): Promise<TurnInfo | undefined> {
@@ -72,7 +91,7 @@ export class Conversation {
    * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
    */
   async send(messageId: string, question: Question, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
-    const digest = sha256Hex(JSON.stringify([this.#key, messageId, question.text, ...(question.files ?? [])])).slice(0, 40);
+    const digest = sha256Hex(JSON.stringify([this.key, messageId, question.text, ...(question.files ?? [])])).slice(0, 40);
     const replaces = kind !== 'new';
     const name = `chat-${replaces ? randomUUID() : digest}`;
     // Walk back to the last completed turn. The turns after it were stopped or have failed, and are missing from the agent's
@@ -91,8 +110,15 @@ export class Conversation {
       unfinished.unshift(summary);
     }
     const identity = { messageId, ...(replaces && { replaces }) };
-    const data = { chat: this.#key, user: this.#user, ...question, ...identity, ...(unfinished.length > 0 && { unfinished }) };
-    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.#key, digest, ...identity } })).id;
+    const data = {
+      chat: this.key,
+      skeinThread: this.#name,
+      user: this.#user,
+      ...question,
+      ...identity,
+      ...(unfinished.length > 0 && { unfinished }),
+    };
+    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.key, digest, ...identity } })).id;
   }
 
   /** Passes the page's result to a client tool's call. Only the first result for a signal counts. */
@@ -131,23 +157,31 @@ export class Conversation {
     }
   }
 
-  /** The messages of the turns that the fleet still keeps, without the answer of an open turn. */
+  /** The chat's messages, without the answer of an open turn. */
   async messages(): Promise<UiMessage[]> {
-    const [all, turns]: [TurnInfo[], TurnInfo[]] = [[], []];
-    for await (const turn of this.#turns(PAGE_TURNS)) all.unshift(turn);
-    for (const turn of all) {
-      const { messageId, replaces } = turn.attributes;
-      const from = replaces === true ? turns.findIndex(({ attributes }) => attributes.messageId === messageId) : -1;
-      if (from >= 0) turns.length = from;
-      turns.push(turn);
-    }
-    const messages: UiMessage[] = [];
-    for (let start = 0; start < turns.length; start += PAGE_TURNS) {
-      const page = turns.slice(start, start + PAGE_TURNS).map((turn) => this.#turnMessages(turn));
-      // oxlint-disable-next-line no-await-in-loop -- a bounded number of streams at a time
-      messages.push(...(await Promise.all(page)).flat());
-    }
-    return messages;
+    return (await this.history(await this.threads())).shown.flatMap(({ messages }) => messages);
+  }
+
+  /** The user's part of the shared thread with the chat's name, and their own thread. */
+  threads(options: { readonly isBrief?: boolean; readonly hasAllEntries?: boolean } = {}): Promise<OwnThread[]> {
+    const user = userKey(this.#user);
+    const read = async (key: string): Promise<OwnThread> => {
+      const query = { read: 'thread', agent: this.#contract.name, key, user, ...options } as const;
+      const thread = await this.fleet.readThreads?.<Thread<Turn>>(query).catch(undefinedIfUnsupported);
+      if (thread !== undefined) return { ...thread, key, turns: ownTurns(thread, userTag(key, user), this.#mayHaveSummary) };
+      // The fleet runs an earlier release, or is an application's wrapper with only the public methods.
+      const messages: ThreadMessage[] = [];
+      if (key === this.key) for await (const turn of this.#turns(PAGE_TURNS)) messages.unshift({ ...turn, at: 0 });
+      return { key, isShared: false, messages, turns: [] };
+    };
+    return Promise.all([this.#name, this.key].map(read));
+  }
+
+  history(threads: readonly OwnThread[]): ReturnType<typeof readHistory> {
+    return readHistory(threads, async (turn) => {
+      if (isOpen(turn)) return { ...NO_CONTENT, question: await this.#readQuestion(turn).catch(undefinedIfMissing) };
+      return (await this.read(turn.id).catch(undefinedIfMissing)) ?? NO_CONTENT; // it may be deleted meanwhile
+    });
   }
 
   /** Yields the chat's turns, newest first. */
@@ -155,30 +189,17 @@ export class Conversation {
     let cursor: string | undefined;
     do {
       // oxlint-disable-next-line no-await-in-loop -- page by page
-      const page = await this.fleet.find({ attributes: { chat: this.#key }, limit, ...(cursor !== undefined && { cursor }) });
-      yield* page.messages.filter(({ type }) => type === this.#contract.type);
+      const page = await this.fleet.find({ attributes: { chat: this.key }, limit, ...(cursor !== undefined && { cursor }) });
+      // Any sender can set the attribute. Skein 0.3.0 stored no user.
+      const own = userKey(this.#user);
+      yield* page.messages.filter(({ type, user = own }) => type === this.#contract.type && user === own);
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
   }
 
-  async #turnMessages(turn: TurnInfo): Promise<UiMessage[]> {
-    const { question, chunks } = isOpen(turn)
-      ? { question: await this.#readQuestion(turn), chunks: [] }
-      : await this.read(turn.id);
-    const messages: UiMessage[] = [];
-    if (question !== undefined) {
-      const { text, files = [], metadata } = question;
-      const parts = [...files.map((file) => ({ type: 'file', ...file })), ...(text === '' ? [] : [{ type: 'text', text }])];
-      messages.push({ id: String(turn.attributes.messageId), role: 'user', parts, metadata });
-    }
-    const parts = buildUiParts(chunks);
-    if (parts.length > 0) messages.push({ id: turn.id, role: 'assistant', parts, metadata: buildMetadata(chunks) });
-    return messages;
-  }
-
   /** The user's message of an open turn, or undefined if the turn has not started. */
-  async #readQuestion({ id, state }: TurnInfo): Promise<Question | undefined> {
-    const signal = state === 'queued' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
+  async #readQuestion({ id, state }: ThreadMessage): Promise<Question | undefined> {
+    const signal = state === 'queued' || state === 'delayed' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
     const values: unknown[] = [];
     try {
       for await (const event of this.fleet.stream(id, signal && { signal })) {
@@ -193,25 +214,13 @@ export class Conversation {
   }
 
   /** Waits for the end of a turn, and returns the user's message and the answer's chunks. */
-  async read(id: string): Promise<{ question: Question | undefined; chunks: UiChunk[]; state: EndState }> {
-    let chunkEvents: { readonly part: number; readonly data: unknown }[] = [];
-    let beforeDiscard: typeof chunkEvents | undefined;
+  async read(id: string): Promise<TurnContent & { readonly state: EndState }> {
+    const entries: StreamEntry[] = [];
     let state: EndState = 'failed';
     for await (const event of this.fleet.stream(id))
-      if (event.type === 'chunk') {
-        // A refusal retracts the last model step by itself, with the chunks that other parts have added to it. The discard that
-        // has withdrawn a part of that step is undone, or the step before it would be retracted.
-        if (beforeDiscard !== undefined && (event.data as UiChunk | null)?.type === REFUSAL_PART) chunkEvents = beforeDiscard;
-        beforeDiscard = undefined;
-        chunkEvents.push(event);
-      } else if (event.type === 'discard') {
-        beforeDiscard = chunkEvents;
-        chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
-      } else ({ state } = event);
-    if (state !== 'completed') chunkEvents = withoutUnjudged(chunkEvents);
-    const ui = new UiChunks();
-    const chunks = withoutRetracted([...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
-    return { question: findQuestion(chunkEvents.map(({ data }) => data)), chunks, state };
+      if (event.type === 'end') ({ state } = event);
+      else entries.push(event.type === 'chunk' ? [event.part, event.data as Json] : [event.part]);
+    return { ...decodeTurn(entries, state), state };
   }
 
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
@@ -229,22 +238,13 @@ export class Conversation {
   }
 }
 
-export function isOpen({ state }: TurnInfo): boolean {
+export function isOpen({ state }: { readonly state: string }): boolean {
   return state !== 'completed' && state !== 'failed' && state !== 'cancelled';
 }
 
 /** The names of the signals that a turn waits for. */
 export function awaitedSignals({ waitsFor }: TurnInfo): Set<unknown> {
   return new Set(waitsFor.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
-}
-
-function findQuestion(values: readonly unknown[]): Question | undefined {
-  const prompt = values.find(isPrompt) as UiChunk | undefined;
-  return prompt && { text: prompt.text!, files: fromPieces(values), metadata: prompt.metadata };
-}
-
-function isPrompt(data: unknown): boolean {
-  return (data as UiChunk | null)?.type === 'user';
 }
 
 /**

@@ -12,11 +12,20 @@ import { checkArgument, checkOptions, is, errorMessage } from '../../../core/ker
 import { COMMENT_CHARS_MAX } from '../../flow/approval-store.ts';
 import { readFiles } from './attachments.ts';
 import { clientSignal } from './client-tools.ts';
-import { awaitedSignals, type ChatFleet, Conversation, isOpen, type Question, undefinedIfMissing } from './conversation.ts';
-import { chatContract } from './message.ts';
+import {
+  aChatAgent,
+  aFleet,
+  awaitedSignals,
+  type ChatFleet,
+  Conversation,
+  isOpen,
+  toServedChat,
+  undefinedIfMissing,
+} from './conversation.ts';
 import { asObject, BadRequest, type Fields, readBody, requireId, requireStorable } from './requests.ts';
 import { type PostedOutputs, turnResponse } from './turn-response.ts';
 import type { ChatAgent } from './turns.ts';
+import type { Question } from './turn-stream.ts';
 
 const TEXT_CHARS_MAX = 100_000;
 const FIELDS_BYTES_MAX = 2 ** 20;
@@ -56,17 +65,9 @@ interface Accepted {
   readonly bodyFields: ReadonlySet<string>;
 }
 
-const aFleet = is.rule(
-  'an open fleet or the result of connectFleet()',
-  (value) => typeof (value as Partial<ChatFleet> | null)?.stream === 'function',
-);
 const aBodyField = is.rule(
   `the name of a field other than ${[...PROTOCOL_FIELDS].join(', ')}`,
   (value) => typeof value === 'string' && !PROTOCOL_FIELDS.has(value),
-);
-const aChatAgent = is.rule(
-  'the result of chatAgent(), or its name',
-  (value) => typeof value === 'string' || (value as Partial<ChatAgent> | null)?.contract !== undefined,
 );
 
 /**
@@ -90,7 +91,7 @@ export function chatHandler(
     fetchFile: is.function,
     bodyFields: is.listOf(aBodyField),
   });
-  const contract = typeof agent === 'string' ? chatContract(agent) : agent.contract;
+  const served = toServedChat(agent);
   const { user: authenticate, fetchFile } = options;
   const bodyFields = new Set(options.bodyFields);
   return async (request) => {
@@ -98,7 +99,7 @@ export function chatHandler(
       const user: unknown = await authenticate(request);
       if (typeof user !== 'string' || user === '') throw new BadRequest('the request is not authenticated', 401);
       const open = (chatId: unknown): Conversation =>
-        new Conversation(fleet, contract, user, requireId(chatId, 'the id of the chat'));
+        new Conversation(fleet, served, user, requireId(chatId, 'the id of the chat'));
       return await route(request, open, { fetchFile: fetchFile && ((url) => fetchFile(url, user)), bodyFields });
     } catch (error) {
       if (error instanceof BadRequest) return reply({ error: error.message }, error.status);
@@ -119,7 +120,7 @@ async function route(request: Request, open: (chatId: unknown) => Conversation, 
   const conversation = open(decode(chatId));
   if (key === 'GET messages') return reply(await conversation.messages());
   if (key === 'GET stream') {
-    const turn = await conversation.latest();
+    const turn = await conversation.resumable();
     return turn === undefined
       ? new Response(null, { status: 204 })
       : turnResponse(conversation, { turnId: turn.id }, !isOpen(turn));

@@ -1,11 +1,12 @@
 /** The message that starts a turn of a chat, and its contract. */
 import { Type } from 'typebox';
 import { type Contract, defineContract } from '../../../core/protocol/index.ts';
+import type { Threaded } from '../../flow/core/threads.ts';
 import type { ChatFile } from './attachments.ts';
 
 /** One message to a chat agent. */
 export interface ChatMessage {
-  /** The conversation, which is the ordering key. */
+  /** The id of the conversation. With `forUser`, each user has their own, unless the agent has the option `group`. */
   readonly chat: string;
   /** What the user says. It may be empty if there are files. */
   readonly text: string;
@@ -34,7 +35,7 @@ export interface UnfinishedTurn extends Pick<ChatMessage, 'messageId' | 'replace
   readonly exchange?: { readonly text: string; readonly answer: string };
 }
 
-export function chatContract(name: string): Contract<ChatMessage, string> {
+export function chatContract(name: string, isGroup = false): Contract<ChatMessage, string> {
   const identity = { messageId: Type.Optional(Type.String()), replaces: Type.Optional(Type.Boolean()) };
   const exchange = Type.Optional(Type.Object({ text: Type.String(), answer: Type.String() }));
   // An SDK would fetch any other URL than a data URL.
@@ -54,5 +55,7 @@ export function chatContract(name: string): Contract<ChatMessage, string> {
     unfinished: Type.Optional(Type.Array(Type.Object({ id: Type.String(), ...identity, exchange }))),
   };
   const schema = Type.Object(fields, { anyOf: [{ properties: { text: { minLength: 1 } } }, { required: ['files'] }] });
-  return defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
+  const contract = defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
+  const threads: Threaded['threads'] = isGroup ? 'group' : 'private';
+  return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads }) as typeof contract;
 }

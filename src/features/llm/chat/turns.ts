@@ -1,15 +1,16 @@
 /**
- * Defines a chat agent, independently of the model SDK. Each message is one turn, and the history is the agent's state for the
- * chat's ordering key.
+ * Defines a chat agent, independently of the model SDK. Each message is one turn, whose stream is kept for as long as the
+ * chat. The model's view of the turns is the agent's state for the chat's ordering key.
  */
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
-import { answerTurn, type ChatOptions, type ChatSdk, type Turn } from './answer-turn.ts';
+import { answerTurn, type ChatOptions, type ChatSdk } from './answer-turn.ts';
 import { aChatMemory, extractionPrice } from './memory.ts';
 import { chatContract, type ChatMessage } from './message.ts';
+import type { Turn } from './model-view.ts';
 
 // High defaults, because a turn mostly waits for its model. `waitingMax` limits the queued and running turns together.
 const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
@@ -18,6 +19,8 @@ const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
 export interface ChatAgent extends Agent {
   /** The contract that it offers. The result is the text of its last model call, or a notice if a guardrail has refused the turn. */
   readonly contract: Contract<ChatMessage, string>;
+  /** @internal Whether it has a `compact` rule. */
+  readonly mayHaveSummary?: boolean;
 }
 
 const AGENT_OPTIONS = [
@@ -46,6 +49,8 @@ const CHAT_RULES: Readonly<Record<keyof ChatOptions<unknown>, OptionRule>> = {
   compact: is.function,
   messageMetadata: is.function,
   memory: aChatMemory,
+  group: is.boolean,
+  onMessage: is.function,
 };
 
 /** Defines the agent, whose handler is `answerTurn`. */
@@ -71,10 +76,8 @@ export function defineChat<Item, O extends DurableOptions>(
   const pick = (keys: readonly string[]): object =>
     Object.fromEntries(Object.entries(options).filter(([key]) => keys.includes(key)));
   const own = { chat: pick(Object.keys(CHAT_RULES)), adapter: pick(Object.keys(sdk.rules)) as O };
-  const contract = chatContract(name);
+  const contract = chatContract(name, options.group);
   const definition = { ...LIMITS, ...pick(AGENT_OPTIONS), offers: [contract], state: [] as Turn<Item>[] };
-  return {
-    ...agent(name, definition, (message, ctx) => answerTurn(sdk, own, message, ctx as AgentContext<Turn<Item>[]>)),
-    contract,
-  };
+  const defined = agent(name, definition, (message, ctx) => answerTurn(sdk, own, message, ctx as AgentContext<Turn<Item>[]>));
+  return { ...defined, contract, mayHaveSummary: options.compact !== undefined };
 }

@@ -1,0 +1,48 @@
+/** Finds the views that expire together with the state of a chat. See `flow/core/threads.ts`. */
+import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import {
+  ATTRIBUTE_TABLE,
+  attributePrefix,
+  FLOW_ACTOR,
+  hashStateOwner,
+  STATE_TABLE,
+  type StatePart,
+  statePrefix,
+} from '../../flow/core/index.ts';
+import { threadOwner, type ThreadPlace, threadPrefix } from '../../flow/core/threads.ts';
+import { scanRecords } from '../users/user-data.ts';
+import { readState } from '../../flow/state-text.ts';
+import { getField, isId } from '../../../core/kernel/index.ts';
+
+/** Yields the keys of a thread's views in `VIEW_TABLE`. */
+export async function* threadViews(store: ErasableStore, owner: string): AsyncGenerator<string> {
+  const viewKey = (indexKey: string): string => indexKey.split('/').slice(-2).join('/');
+  const agent = owner.split('/')[0]!;
+  const pageKey = /\/"([0-9a-f]{40})"$/.exec(owner)?.[1];
+  // The turns of Skein 0.4.0 are found only by the state, and by a page's attribute.
+  const records = scanRecords(store, [FLOW_ACTOR, STATE_TABLE], statePrefix(owner));
+  const parts = await Array.fromAsync(records, ({ value }) => JSON.parse(value) as StatePart);
+  const state: unknown = JSON.parse((await readState(store.blobs, parts, 'a chat')).text ?? '[]');
+  for (const id of Array.isArray(state) ? state.map((entry) => getField(entry, 'id')) : [])
+    if (typeof id === 'string' && isId(id)) yield `${id}/${agent}`;
+  for await (const { key } of pageKey === undefined
+    ? []
+    : scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], attributePrefix('chat', pageKey)))
+    if (key.endsWith(`/${agent}`)) yield viewKey(key);
+  for await (const { key } of scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], threadPrefix(hashStateOwner(owner))))
+    yield viewKey(key);
+}
+
+/** Yields the owners of the threads that have no state, because none of their turns has completed. */
+export async function* statelessThreads(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
+  /* oxlint-disable no-await-in-loop -- one thread at a time */
+  for (let after = 'thread/'; ;) {
+    const [first] = await store.records({ room: FLOW_ACTOR, table: ATTRIBUTE_TABLE, prefix: 'thread/', after, limit: 1 });
+    if (first === undefined) return;
+    const owner = threadOwner(first.key.split('/').at(-1)!, (JSON.parse(first.value) as ThreadPlace).key);
+    const state = await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 });
+    if (state.length === 0) yield [owner, 0];
+    after = `${threadPrefix(hashStateOwner(owner))}~`;
+  }
+  /* oxlint-enable no-await-in-loop */
+}

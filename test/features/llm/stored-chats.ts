@@ -1,0 +1,165 @@
+/** What holds for stored chats wherever the fleet runs. `open` takes a fleet's definition. */
+import { validateUIMessages } from 'ai';
+import { agent, defineContract } from 'skein';
+import { chatStore } from 'skein/ai-sdk';
+import { fleet } from 'skein/fleet';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { modelServer, shop } from './model-server.ts';
+
+export const said = (id, role, text) => ({ id, role, parts: [{ type: 'text', text }] });
+export const exchanges = (...texts) => texts.flatMap((text) => [text, `You said: ${text}`]);
+export const TOOLS = { refund: { needsApproval: true, execute: () => 'done' } };
+const Relay = defineContract('relay', z.object({ text: z.string() }), { result: z.string() });
+
+export function storedChatTests(sdk, open) {
+  async function setUp(options = {}, fleetOptions = {}) {
+    const { url, requests } = await modelServer((body) =>
+      JSON.stringify(body.messages.at(-1)).includes('broken') ? { status: 422 } : shop(body),
+    );
+    const support = sdk.chatAgent(url, TOOLS, options);
+    const relay = agent('relay', { offers: [Relay] }, ({ text }, ctx) => ctx.call(support.contract, { chat: 'main', text }));
+    const app = await open(fleet({ name: 'shop', agents: [support, relay], ...fleetOptions }));
+    const say = (user, text, chat = 'main') => app.forUser(user).call(support.contract, { chat, text });
+    const plain = (user, text) => app.call(support.contract, { chat: 'main', user, text });
+    const prompt = () => JSON.stringify(requests.at(-1).messages);
+    return { app, support, say, plain, prompt, chats: chatStore(app, support), ...site(app) };
+  }
+
+  it('every kind of turn outlives its result and its compaction, and reaches onMessage as the page has it', async () => {
+    const saved = new Map();
+    const onMessage = (finished) => void saved.set(finished.message.id, finished);
+    const options = { onMessage, maxHistoryTokens: 60, messageMetadata: () => ({ rated: false }) };
+    const { app, page, history, prompt } = await setUp(options, { keepResultsMs: 200 });
+    const chat = await page();
+    await chat.sendMessage({
+      text: 'first',
+      metadata: { n: 1 },
+      files: [{ type: 'file', mediaType: 'image/png', url: 'data:image/png;base64,AAAA' }],
+    });
+    await chat.sendMessage({ text: 'refund A' });
+    await chat.sendMessage({ text: 'broken' });
+    await chat.sendMessage({ text: 'typo' });
+    saved.delete(chat.lastMessage.id);
+    await chat.sendMessage({ text: 'last', messageId: chat.messages.at(-2).id });
+    await eventually(() => app.result(chat.lastMessage.id).catch(({ code }) => code)).toBe('not-found');
+    const messages = await history();
+    expect(lines(messages)).toEqual([...exchanges('first'), 'refund A', '<output-error>', 'broken', ...exchanges('last')]);
+    expect(prompt()).not.toContain('AAAA');
+    expect(Array.from(saved.values(), ({ message }) => message)).toEqual(messages);
+    expect(saved.get(messages[3].id)).toMatchObject({ chat: 'main', user: 'a', state: 'cancelled' });
+    expect([saved.get(messages.at(-2).id).replaces, messages.at(-1).id]).toEqual([true, chat.lastMessage.id]);
+  });
+
+  it('users with the same chat id neither see nor wait for each other, also through another agent', async () => {
+    const { app, support, say, prompt, history, chats } = await setUp();
+    await say('a', `secret ${'x'.repeat(70_000)}`);
+    await app.forUser('a').call(Relay, { text: 'relayed secret' });
+    await app.forUser('a').send(support.contract, { chat: 'main', text: 'refund A' });
+    await eventually(() => app.approvals()).toHaveLength(1);
+    expect(prompt()).toMatch(/secret xx.*relayed/);
+    await app.forUser('b').call(Relay, { text: 'one' });
+    await say('b', 'two');
+    expect(prompt()).not.toContain('secret');
+    expect(JSON.stringify((await app.exportUser('a')).report)).toContain('You said: relayed secret');
+    expect((await app.forgetUser('a')).unreached).toEqual([]);
+    expect([await history(), (await chats.list('a')).chats, lines(await history('b'))]).toEqual([
+      [],
+      [],
+      exchanges('one', 'two'),
+    ]);
+  });
+
+  it("a group shares its history, but not a user's own chat", async () => {
+    const { app, say, prompt, page } = await setUp({ group: true });
+    await say('a', 'hello all');
+    await say('b', 'hi');
+    expect(prompt()).toContain('hello all');
+    const chat = await page();
+    await chat.sendMessage({ text: 'secret' });
+    await expect(say('b', 'hi', (await app.describe(chat.lastMessage.id)).attributes.chat)).rejects.toThrow("not this user's");
+  });
+
+  it('plain send shares a chat, of which a user gets and deletes only their own turns', async () => {
+    const { say, plain, prompt, chats } = await setUp();
+    await plain('a', 'apple');
+    await plain('b', 'banana');
+    expect(prompt()).toContain('apple');
+    await say('b', 'one');
+    await say('b', 'two');
+    expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
+    expect(lines(await chats.messages('b', 'main'))).toEqual(exchanges('banana', 'one', 'two'));
+    expect([await chats.delete('c', 'main'), await chats.delete('b', 'main')]).toEqual([false, true]);
+    await plain('a', 'again');
+    expect([prompt().match(/apple|banana/g), (await chats.list('b')).chats]).toEqual([['apple', 'apple'], []]);
+  });
+
+  it('a user gets no summary of a shared chat', async () => {
+    const compact = (turns) => [[{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)}` }, ...turns.at(-1)]];
+    const { say, plain, prompt } = await setUp({ compact, maxHistoryTokens: 300 });
+    await plain('a', `apple ${'x'.repeat(900)}`);
+    await plain('b', 'banana');
+    expect(prompt()).toContain('Summary: apple');
+    await say('b', 'hi');
+    expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
+  });
+
+  it('a deleted chat is in no result, dead letter, approval, export or prompt', async () => {
+    const { app, page, say, chats, prompt, history } = await setUp();
+    await say('a', 'stays', 'other');
+    const chat = await page();
+    await chat.sendMessage({ text: `ZX81 ${'x'.repeat(70_000)}` });
+    const { id } = chat.lastMessage;
+    await chat.sendMessage({ text: 'broken ZX81' });
+    await chat.sendMessage({ text: 'refund ZX81' });
+    expect(askedIn(chat)).toBeDefined();
+    expect([await chats.delete('b', 'main'), await chats.delete('a', 'main'), await chats.delete('a', 'main')]).toEqual([
+      false,
+      true,
+      false,
+    ]);
+    expect([await history(), await app.deadLetters(), await app.approvals()]).toEqual([[], [], []]);
+    await expect(app.result(id)).rejects.toMatchObject({ code: 'not-found' });
+    expect(JSON.stringify(await app.exportUser('a')).match(/.{200}ZX81/g)).toBeNull();
+    expect((await chats.list('a')).chats).toMatchObject([{ id: 'other', title: 'stays' }]);
+    await say('a', 'anew');
+    expect(prompt()).not.toContain('ZX81');
+  });
+
+  it('an imported chat keeps its ids, is listed, and can be continued and edited', async () => {
+    const { page, chats, prompt, history, say } = await setUp();
+    const call = { type: 'tool-refund', toolCallId: 'c', state: 'output-available', input: { order: 'A' }, output: 'paid' };
+    const old = [
+      said('1', 'user', 'old'),
+      { id: '2', role: 'assistant', parts: [call], metadata: { n: 1 } },
+      said('3', 'user', 'typo'),
+      said('4', 'assistant', 'eh'),
+    ];
+    await chats.import('a', 'main', old.slice(0, 2));
+    await chats.import('a', 'main', old);
+    await chats.import('a', 'main', old);
+    expect(await validateUIMessages({ messages: await history() })).toEqual(old);
+    await expect(chats.import('a', 'main', old.slice(2))).rejects.toThrow('has other messages');
+    await expect(chats.import('a', 'bad', [old[0], said('2', 'system', '')])).rejects.toThrow('message 2 needs the "role"');
+    await (await page()).sendMessage({ text: 'fixed', messageId: '3' });
+    expect(prompt().match(/old|paid|typo|fixed/g)).toEqual(['old', 'paid', 'fixed']);
+    expect(lines(await history())).toEqual(['old', '<output-available>', ...exchanges('fixed')]);
+    await say('a', 'newer', 'second');
+    const first = await chats.list('a', { limit: 1 });
+    expect([first, await chats.list('a', { cursor: first.next })]).toMatchObject([
+      { chats: [{ id: 'second' }] },
+      { chats: [{ id: 'main', title: 'old' }], next: null },
+    ]);
+  });
+
+  it('idleStateMs removes a chat whole, also one whose only turn was stopped', async () => {
+    const { page, request, chats, prompt, say } = await setUp({}, { retention: { maxAgeMs: 86_400_000, idleStateMs: 1_000 } });
+    await (await page()).sendMessage({ text: 'refund A' });
+    await request('a', '/main/stop', {});
+    await say('a', 'early', 'other');
+    await eventually(async () => (await chats.list('a')).chats).toEqual([]);
+    await say('a', 'late', 'other');
+    expect(prompt()).not.toContain('early');
+  });
+}
