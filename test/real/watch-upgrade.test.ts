@@ -34,7 +34,10 @@ it.skipIf(!hasGitea || released === undefined)(
     const { repository, maintainer, project } = site;
     const pullNumber = async (ticket) => (await site.pullOf(ticket)).number;
     const approve = async (ticket) => repository.review(maintainer, await pullNumber(ticket), 'APPROVED', '');
-    const skein = async (words) => expect(await project.run(`skein ${words}`)).toMatchObject({ code: 0 });
+    const skein = async (words) => {
+      const { code, stdout } = await project.run(`skein ${words}`);
+      expect(code, stdout).toBe(0);
+    };
     const ticketIn = async (state, title) => {
       const ticket = await site.open(title);
       await site.reaches(ticket, state);
