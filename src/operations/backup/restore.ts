@@ -313,8 +313,10 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
   const inUse = await findCheckedOutRef(io, top, branches);
   if (inUse !== null)
     throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
+  // Git cannot have both the branch `7` and a folder `7/` for that run's other refs.
+  const folder = `refs/skein/before/${Date.now()}/`;
   const savedRefs = differingRefs.map(([ref]) => [
-    ref.replace(/^refs\/(?:heads\/)?skein\//, `refs/skein/before/${Date.now()}/`),
+    folder + ref.replace(/^refs\/skein\//, 'refs/').replace(/^refs\/heads\/skein\//, ''),
     currentRefs.get(ref)!,
   ]);
   return { ...refs, ...Object.fromEntries(savedRefs) };

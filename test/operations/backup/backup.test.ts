@@ -71,6 +71,20 @@ describe('a backup', () => {
     expect(await (await fleetOf(copy)).verifyAll(null)).toMatchObject({ value: { sound: true, ledgers: [{ entries: 3 }] } });
   });
 
+  it("saves both a run's branch and its other refs when it replaces them", async () => {
+    const top = repository('backup', CALCULATOR);
+    lay(top, 'removed-runs/1', '');
+    const moveRefs = () => {
+      git(top, 'commit', '-q', '--allow-empty', '-m', 'Work');
+      for (const ref of ['refs/heads/skein/4', 'refs/skein/4/task']) git(top, 'update-ref', ref, 'HEAD');
+    };
+    moveRefs();
+    const { file } = await kept(top);
+    moveRefs();
+    await restored(top, file, { replace: true });
+    expect(git(top, 'for-each-ref', '--points-at=HEAD', '--format=%(refname:lstrip=4)', 'refs/skein')).toBe('4\nrefs/4/task');
+  });
+
   it('leaves out private keys, sockets and members, and what is halted stays halted', async ({ annotate }) => {
     await annotate('two backups, three restores');
     const top = repository('backup-keys', CALCULATOR);
