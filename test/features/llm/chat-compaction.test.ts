@@ -41,20 +41,34 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     expect(JSON.stringify(requests.at(-1).messages).match(/refund [A-E]/g)).toEqual(['refund A']);
   });
 
-  it.each([{ code: 'context_length_exceeded' }, { code: 400, type: 'exceed_context_size_error' }])(
-    'continues after the error %j, and repeats no tool',
-    async (error) => {
-      const script = (body) => (chars(body) > 10_000 ? { status: 400, error } : terse(body));
-      const { app, say, refunds, requests } = await setUp(sdk, { script });
-      for (const order of 'ABCD') expect(await say(`refund ${order}`)).toBe('Done');
-      expect([refunds.join(''), await app.deadLetters()]).toEqual(['ABCD', []]);
-      expect(requests.some((body) => chars(body) > 10_000)).toBe(true);
+  it.each([
+    { code: 'context_length_exceeded' },
+    { code: 400, type: 'exceed_context_size_error' },
+    { type: 'invalid_request_error' },
+  ])('continues after the error %j, and repeats no tool', async (error) => {
+    const script = (body) => (chars(body) > 10_000 ? { status: 400, error } : terse(body));
+    const { app, say, refunds, requests } = await setUp(sdk, { script });
+    for (const order of 'ABCD') expect(await say(`refund ${order}`)).toBe('Done');
+    expect([refunds.join(''), await app.deadLetters()]).toEqual(['ABCD', []]);
+    expect(requests.some((body) => chars(body) > 10_000)).toBe(true);
 
-      await expect(say('too long '.repeat(2000))).rejects.toThrow('status 400');
-      await say('hello');
-      expect(JSON.stringify(requests.at(-1))).toContain('refund A');
-    },
-  );
+    await expect(say('too long '.repeat(2000))).rejects.toThrow('status 400');
+    await say('hello');
+    expect(JSON.stringify(requests.at(-1))).toContain('refund A');
+  });
+
+  it('stays whole after a 400 that a shorter prompt does not cure, also when the turn is retried', async () => {
+    let isBroken = false;
+    const { app, say, requests } = await setUp(sdk, { script: (body) => (isBroken ? { status: 400 } : terse(body)) });
+    await say('refund A');
+    isBroken = true;
+    await expect(say('hello')).rejects.toThrow('status 400');
+    isBroken = false;
+    await app.retry((await app.deadLetters())[0].key);
+    await app.settled();
+    await say('again');
+    expect(requests.slice(2).map((body) => JSON.stringify(body).includes('receipt A'))).toEqual([true, false, true, true]);
+  });
 
   it("uses the user's rule, whose steps are stored", async () => {
     let summaries = 0;

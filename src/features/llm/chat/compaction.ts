@@ -5,6 +5,7 @@
 import { InvalidOptionError, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { asFinal } from '../../flow/failures.ts';
+import { failedCall, restoreFailure } from '../call-failures.ts';
 import { compactTurns, type HistoryFormat, type SizeLimit } from './compaction-rule.ts';
 import { asObject } from './requests.ts';
 
@@ -18,6 +19,10 @@ const REJECTIONS_MAX = 12;
 /** The codes for a prompt that is too long: OpenAI's, which many compatible servers share, and that of llama.cpp. */
 const TOO_LONG_CODES: ReadonlySet<unknown> = new Set(['context_length_exceeded', 'exceed_context_size_error']);
 const CONTENT_TOO_LARGE = 413;
+/** Other providers report a prompt that is too long like any invalid request, and give the reason only in words. */
+const INVALID_REQUEST: ReadonlySet<unknown> = new Set([400, 422]);
+/** There is only one trial, so it has to fit a common context even if the history is many times larger, as after an import. */
+const TRIAL_TOKENS_MAX = 128_000;
 
 /** The second argument of a `CompactionRule`. */
 export interface CompactionContext<Item> extends SizeLimit<Item> {
@@ -38,7 +43,7 @@ export type CompactionRule<Item> = (turns: Item[][], context: CompactionContext<
 export interface CompactionOptions<Item> {
   /**
    * The most tokens of history in a prompt, estimated as one for four bytes. Leave room for the instructions, the tools and the
-   * answer. Default: no limit, until the provider reports with an error code that a prompt is too long.
+   * answer. Default: no limit, until the provider rejects a prompt and accepts a shorter one.
    */
   readonly maxHistoryTokens?: number;
   /** Replaces the default rule, which removes old tool results and reasoning, then old files, then the oldest turns. */
@@ -87,14 +92,51 @@ export class Compaction<Item> {
       try {
         return await send(prompt);
       } catch (error) {
-        if (!isTooLong(error) || rejections === REJECTIONS_MAX) throw error;
-        const rejected = estimateTokens(prompt.filter((item) => !hasRole(item, 'system')));
-        [this.#maxTokens, this.#wasRejected] = [Math.floor(0.75 * rejected), true];
+        if (rejections === REJECTIONS_MAX) throw error;
+        if (!isTooLong(error)) return await this.#tryShorter(error, whole, prompt, send);
+        this.#maxTokens = limitBelow(prompt);
+        this.#wasRejected = true;
         const shorter = await this.#fitPrompt(whole);
         if (estimateTokens(shorter) >= estimateTokens(prompt)) throw error;
         prompt = shorter;
       }
     /* oxlint-enable no-await-in-loop */
+  }
+
+  /** Finds out with one shorter prompt whether a request was invalid for its length. If not, the history stays as it was. */
+  async #tryShorter<R>(error: unknown, whole: Item[], rejected: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
+    if (!isInvalidRequest(error) || !this.#ctx.patched('skein: try a shorter prompt')) throw error;
+    const before = { maxTokens: this.#maxTokens, hasCompacted: this.hasCompacted };
+    try {
+      this.#maxTokens = Math.min(limitBelow(rejected), TRIAL_TOKENS_MAX);
+      const shorter = await this.#fitPrompt(whole);
+      if (estimateTokens(shorter) >= estimateTokens(rejected)) throw error;
+      const response = await send(shorter);
+      this.#wasRejected = true;
+      return response;
+    } catch (trialError) {
+      this.#maxTokens = before.maxTokens;
+      this.hasCompacted = before.hasCompacted;
+      if (trialError === error || !isInvalidRequest(trialError)) throw trialError;
+    }
+    await this.#failUntilRetried(error);
+    return this.callModel(whole, send);
+  }
+
+  /**
+   * Throws the error, and returns once the turn's dead letter is retried. A retry repeats the last failed step, which must not be
+   * the trial: after the cause is fixed, that would succeed and shorten a history that fits.
+   */
+  async #failUntilRetried(error: unknown): Promise<void> {
+    let isFirstRun = false;
+    await this.#ctx.step('keep history', () => void (isFirstRun = true));
+    try {
+      await this.#ctx.step('model rejected', () => {
+        if (isFirstRun) throw failedCall(error, false);
+      });
+    } catch (failure) {
+      throw restoreFailure(failure, {}).thrown;
+    }
   }
 
   async #fitPrompt(prompt: Item[]): Promise<Item[]> {
@@ -124,6 +166,10 @@ function hasRole(item: unknown, role: string): boolean {
   return asObject(item).role === role;
 }
 
+function limitBelow(prompt: readonly unknown[]): number {
+  return Math.floor(0.75 * estimateTokens(prompt.filter((item) => !hasRole(item, 'system'))));
+}
+
 function countBytes(items: readonly unknown[]): number {
   return items.length === 0 ? 0 : Buffer.byteLength(JSON.stringify(items));
 }
@@ -142,9 +188,23 @@ function estimateTokens(items: readonly unknown[]): number {
   return Math.ceil(Buffer.byteLength(JSON.stringify(items, withoutFiles)) / BYTES_PER_TOKEN) + files * TOKENS_PER_FILE;
 }
 
-/** Looks for the code where the SDKs and their providers put it: in the error, its cause, or its parsed response. */
-function isTooLong(error: unknown, depth = 0): boolean {
-  const { code, type, status, statusCode, cause, data, error: inner } = asObject(error);
-  if (TOO_LONG_CODES.has(code) || TOO_LONG_CODES.has(type) || (status ?? statusCode) === CONTENT_TOO_LARGE) return true;
-  return depth < 4 && [cause, data, inner].some((one) => one !== undefined && isTooLong(one, depth + 1));
+function isTooLong(error: unknown): boolean {
+  return errorLayers(error).some(
+    ({ code, type, status, statusCode }) =>
+      TOO_LONG_CODES.has(code) || TOO_LONG_CODES.has(type) || (status ?? statusCode) === CONTENT_TOO_LARGE,
+  );
+}
+
+/** An error inside a stream has no status of its own, and gateways give it as the code. */
+function isInvalidRequest(error: unknown): boolean {
+  return errorLayers(error).some(({ code, status, statusCode }) =>
+    [code, status, statusCode].some((value) => INVALID_REQUEST.has(value)),
+  );
+}
+
+/** The places where the SDKs and their providers put a code: the error, its cause, and its parsed response. */
+function errorLayers(error: unknown, depth = 0): Readonly<Record<string, unknown>>[] {
+  if (error === undefined || depth > 4) return [];
+  const fields = asObject(error);
+  return [fields, ...[fields.cause, fields.data, fields.error].flatMap((inner) => errorLayers(inner, depth + 1))];
 }
