@@ -119,6 +119,7 @@ const unavailable = (): Promise<never> => Promise.reject(new Error('a replay cal
 const NO_SHARDS = { call: unavailable };
 const NO_MEMORY: RecallStore = {
   search: unavailable,
+  userRecords: unavailable,
   read: () => null,
   learn: unavailable,
   change: unavailable,

@@ -2,6 +2,7 @@
 import { sha256Hex } from '../../core/kernel/index.ts';
 
 const NOTE_CHARS_MAX = 1000;
+const DATE_MS_MAX = 8.64e15;
 
 export type ModelPart =
   /** `omitted` describes content that is not recorded. */
@@ -24,6 +25,8 @@ export interface RecalledMemories {
   readonly user: string;
   /** The line above them. */
   readonly heading: string;
+  /** Whether the lines had their dates. */
+  readonly isDated?: boolean;
   /** `changed` is the time of a memory's last change before the call. */
   readonly memories: readonly { readonly id: string; readonly changed: number }[];
 }
@@ -68,8 +71,21 @@ export function modelParts(item: unknown): ModelPart[] {
 }
 
 /** A recalled memory as a line of a prompt. */
-export function memoryLine(text: string): string {
-  return `- ${JSON.stringify(text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text)}`;
+export function memoryLine(text: string, dates?: { readonly at: number; readonly validFrom: number | null }): string {
+  const line = `- ${JSON.stringify(shortenNote(text))}`;
+  if (dates === undefined) return line;
+  const noted = formatDay(dates.at);
+  const since = formatDay(dates.validFrom ?? dates.at);
+  return since === noted ? `${line} (${noted})` : `${line} (${noted}, true since ${since})`;
+}
+
+export function shortenNote(text: string): string {
+  return text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text;
+}
+
+/** The date in UTC, as YYYY-MM-DD. */
+export function formatDay(ms: number): string {
+  return new Date(Math.min(ms, DATE_MS_MAX)).toISOString().split('T')[0]!;
 }
 
 /** Identifies the text and the tool calls of an answer, whose other parts an SDK may change before it sends them back. */

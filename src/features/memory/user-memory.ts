@@ -49,9 +49,11 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
     const { extractFacts } = await import('../llm/ai-sdk/extract-facts.ts');
     const { model, instructions, signal } = options;
     const settings = { model: model as never, ...(signal && { abortSignal: signal }) };
-    const { facts, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });
+    const { facts, forget, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });
     for (const { reason } of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
-    return facts;
+    if (forget !== null) await call('forget', forget);
+    // The metadata of these memories is the caller's alone.
+    return facts.map(({ metadata: _, ...fact }) => fact);
   };
 
   return {

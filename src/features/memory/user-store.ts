@@ -10,6 +10,7 @@ import { MemoryRefused } from './errors.ts';
 import type { Erasure } from './forget.ts';
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryCaller } from './requests.ts';
+import { withHistory } from './user-facts.ts';
 import type { ListMemoryOptions, MemoryChange, MemoryItem, SearchMemoryOptions, UserCaller } from './user-types.ts';
 import { describeHalt } from './vectors.ts';
 
@@ -36,7 +37,7 @@ interface OpenMemory {
   readonly ask: (question: MemoryQuestion) => Promise<unknown>;
 }
 
-type Known = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation'> & { readonly id?: string };
+type Known = Pick<memory.EngramRecord, 'id' | 'text' | 'subject' | 'relation' | 'object'> & { readonly isInOtherScope: boolean };
 
 export class UserStore {
   readonly #opened: OpenMemory;
@@ -75,15 +76,21 @@ export class UserStore {
     const halt = describeHalt(this.#opened.home, [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`]);
     if (halt !== null) throw new MemoryRefused('unavailable', `the model was not called, because ${halt}`);
     // A new value of a fact often shares no word with the old one.
-    const results = await Promise.all([this.#recall({ text, limit }), this.#recall({ limit })]);
+    const results = await Promise.all([this.#recall({ text, limit }), this.#recall({ limit: PAGE_SIZE })]);
     const ids = new Set(results.flatMap(({ found }) => found.map((one) => one.id)));
-    return this.#read([...ids]).map((one) => ({
-      // A fact can replace only the memories of its own scope.
-      ...(!one.scope.includes('/agent/') && { id: one.id }),
-      text: one.text,
-      subject: one.subject,
-      relation: one.relation,
-    }));
+    return this.#read([...ids]).map((record) => {
+      const { subject, relation, object, scope } = record;
+      return { id: record.id, text: record.text, subject, relation, object, isInOtherScope: scope.includes('/agent/') };
+    });
+  }
+
+  /** Erases facts together with the earlier ones that they have ended. */
+  async forget(ids: readonly string[]): Promise<null> {
+    const { memories } = await this.list({ all: true, limit: Infinity });
+    const own = this.#read(memories.map(({ id }) => id));
+    // oxlint-disable-next-line no-await-in-loop -- the history goes first
+    for (const id of withHistory(ids, own)) if (this.#read([id]).length > 0) await this.delete(id);
+    return null;
   }
 
   async search(text: string, { filter, limit }: SearchMemoryOptions): Promise<{ memories: MemoryItem[]; gaps: string[] }> {

@@ -67,7 +67,7 @@ export interface ListMemoryOptions {
 export interface UserMemory {
   /**
    * Stores a text, or each message of a conversation, and returns the new memories. With a `model`, it stores the facts that the
-   * model finds instead, and a fact that has changed ends the earlier one.
+   * model finds instead: a fact that has changed ends the earlier one, and one that the user asks to forget is erased.
    *
    * @throws MemoryRefused if a `model` is given during a halt, or for a fleet's memory, whose budget would not cover the call.
    */

@@ -11,6 +11,19 @@ import { openaiRunner, SDKS } from './sdks.ts';
 const isExtraction = (body) => JSON.stringify(body.messages[0]).includes('lasting facts');
 const FACTS = { text: JSON.stringify({ facts: [{ text: 'Is vegetarian', subject: null, value: null, since: null }] }) };
 
+/** A chat whose extraction answers what the test passes to `tell`. */
+async function scripted(sdk) {
+  const extraction = {};
+  const chat = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), extraction);
+  const memory = await chat.app.memory();
+  const tell = async (text, answer, message) => {
+    extraction.text = JSON.stringify({ facts: [], ...answer });
+    await chat.say({ chat: 'a', user: 'ann', text, ...message });
+    return JSON.parse(chat.requests.at(-1).messages.at(-1).content);
+  };
+  return { ...chat, memory, tell, findId: (word) => memory.engrams().find(({ text }) => text.includes(word)).id };
+}
+
 async function setUp(define, extraction = FACTS) {
   const { url, requests } = await modelServer((body) => (isExtraction(body) ? extraction : shop(body)));
   const support = define(url);
@@ -45,6 +58,52 @@ describe.each(SDKS)('$name', (sdk) => {
     const before = requests.length;
     await say({ chat: 'd', text: 'no meat for me' });
     expect(requests.length - before).toBe(1);
+  });
+
+  it('learns from an answer in a code fence after reasoning', async () => {
+    const text = `<think>Perhaps {"facts":[]}</think>\n\`\`\`json\n${FACTS.text}\n\`\`\``;
+    const { say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text });
+    await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+    expect(await stored()).toEqual(['Is vegetarian']);
+  });
+
+  it('shows a plan as a plan, which ends no fact and can be called off', async () => {
+    const { tell, memory, findId, lastPrompt } = await scripted(sdk);
+    await tell('hello', { facts: [{ text: 'Lives in Leeds', subject: 'city', value: 'Leeds', since: '2020-03-01' }] });
+    const move = { text: 'Lives in Bristol', subject: 'city', value: 'Bristol', since: '2999-04-20' };
+    await tell('we will move', { facts: [{ ...move, replaces: [findId('Leeds')] }] });
+    const { found } = await memory.recall({ validAt: Date.UTC(3000, 0) }, { user: 'ann' });
+    expect(found.map(({ text }) => text)).toEqual(['Plan for 2999-04-20: Lives in Bristol', 'Lives in Leeds']);
+    await tell('it is off', { facts: [{ text: 'The move is off', replaces: [findId('Bristol')] }] });
+    expect(lastPrompt()).toMatch(/Leeds\\" \(\d{4}-\d\d-\d\d, true since 2020-03-01\).*Plan for 2999/);
+    await tell('where do I live?');
+    expect(lastPrompt().match(/Leeds|Bristol/g)).toEqual(['Leeds']);
+  });
+
+  it("forgets a fact with its history, and only the user's own", async () => {
+    const { tell, memory, findId, stored } = await scripted(sdk);
+    const drug = (value, since) => ({ text: `Takes ${value}`, subject: 'medication', value, since });
+    const others = [
+      await memory.learn({ text: 'We sell pills', scope: 'universal' }),
+      await memory.learn({ text: 'Bob takes pills' }, { user: 'bob' }),
+    ];
+    await tell('first', { facts: [{ text: 'Takes something' }, { text: 'Has a dog' }] });
+    await tell('second', { facts: [{ ...drug('aspirin', '2020-01-01'), replaces: [findId('something')] }] });
+    await tell('third', { facts: [drug('warfarin', '2021-01-01')] });
+    const facts = [{ ...drug('warfarin'), text: 'Is on warfarin' }];
+    await tell('forget my warfarin pills', { facts, forget: [findId('warfarin'), ...others] });
+    expect((await stored()).toSorted()).toEqual(['Bob takes pills', 'Has a dog', 'We sell pills']);
+    expect(JSON.stringify(await tell('thanks'))).not.toContain('warfarin');
+  });
+
+  it("shows the extraction the previous turn, unless it is another user's or its fact was forgotten", async () => {
+    const { tell, findId } = await scripted(sdk);
+    await tell('tea or coffee?', { facts: [{ text: 'Is thirsty' }] });
+    const { previous } = await tell('the latter', { facts: [{ text: 'Prefers coffee' }] });
+    expect(previous).toBe('user: tea or coffee?\nassistant: You said: tea or coffee?');
+    await tell('forget my drink', { forget: [findId('coffee')] }, { chat: 'b' });
+    expect(await tell('hello')).not.toHaveProperty('previous');
+    expect(await tell('me too', {}, { user: 'bob' })).not.toHaveProperty('previous');
   });
 
   it.each([true, { instructions: 'List the lasting facts about food.' }])('states the format with memory: %j', async (memory) => {
@@ -99,6 +158,17 @@ describe.each(SDKS)('$name', (sdk) => {
     expect([text, await stored()]).toEqual(['You said: hello', []]);
     expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes: { memory: 'not-learned' } });
   });
+});
+
+it('notes that overflow their room keep the related, the important, the oldest and the newest facts', async () => {
+  const { tell, memory, lastPrompt } = await scripted(SDKS[0]);
+  for (let i = 0; i < 120; i++) {
+    await memory.learn({ text: `hobby${i} `.padEnd(150, 'x') }, { user: 'ann' });
+    if (i === 60) await tell('hello', { facts: [{ text: 'Her son must not eat sesame '.padEnd(200, 'x'), important: true }] });
+  }
+  await tell('hobby50?', {}, { chat: 'b' });
+  expect(lastPrompt().match(/hobby(0|50|70|119) |sesame/g)).toEqual(['hobby0 ', 'hobby50 ', 'sesame', 'hobby119 ']);
+  expect(lastPrompt().match(/hobby\d+ /g)).toHaveLength(46);
 });
 
 it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches nothing', async (kind) => {

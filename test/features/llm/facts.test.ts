@@ -3,6 +3,7 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { simulateFleet } from 'skein/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SimulatedMemories } from '../../../src/features/fleet/testing/memories.ts';
+import { parseAnswer } from '../../../src/features/llm/ai-sdk/facts-format.ts';
 import { isRelevant } from '../../../src/features/run/agents/context/relevant-notes.ts';
 import { filesWith } from '../fleet/erasure.ts';
 import { opened } from '../fleet/running-fleets.ts';
@@ -123,4 +124,30 @@ it('a simulated memory selects coding notes by relevance and by tag', async () =
   const text = 'Add the parser';
   expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([parser]);
   expect(await store.search({ tags: ['rule'] }, {})).toEqual([theme]);
+});
+
+it('the last complete answer counts, wherever it stands in the text', () => {
+  const answer = { facts: [{ text: 'Writes "}", {"facts":[]}, ``` and </think>' }], forget: [] };
+  const json = JSON.stringify(answer, null, 1);
+  for (const text of [json, `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`, JSON.stringify({ why: '', ...answer })])
+    expect(parseAnswer(text)).toEqual(answer);
+  for (const text of ['', `<think>${json}`, `${json} No: {"facts":[{"text":"cut`])
+    expect(() => parseAnswer(text)).toThrow('valid list of facts');
+});
+
+it('a handler that has forgotten a fact replays, and does not learn it again', async () => {
+  const answer = { facts: [{ text: 'Takes warfarin' }, { text: 'Has a dog' }], forget: [] };
+  const server = await modelServer(() => ({ text: JSON.stringify(answer) }));
+  const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
+    await learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE });
+    await ctx.step('later', () => null);
+    if (ctx.attempt === 1) throw new Error('fails after the erasure');
+    return null;
+  });
+  const app = await opened(fleet({ name: 'shop', agents: [desk] }));
+  const ann = (await app.memory()).forUser('ann');
+  answer.forget = (await ann.add('Takes warfarin')).map(({ id }) => id);
+  await app.call(Say, { who: 'ann', text: 'Forget that' });
+  await app.settled();
+  expect((await ann.list({ all: true })).memories.map(({ text }) => text)).toEqual(['Has a dog']);
 });

@@ -228,3 +228,23 @@ it('a search leaves its words in no file, and a crash during it does no harm', a
   const restarted = await closing(openMemory({ home: crashed }));
   expect((await restarted.recall({ text: 'tea' })).found).toHaveLength(2);
 });
+
+it("add reads a fenced answer, keeps a plan as a plan, and forgets the user's own fact with its history", async () => {
+  let answer;
+  const { url } = await modelServer(() => ({ text: ['```json', JSON.stringify(answer), '```'].join('\n') }));
+  const memory = await closing(openMemory({ home: newHome() }));
+  const ann = memory.forUser('ann');
+  const add = (given) => {
+    answer = given;
+    return ann.add('hello', { model: aiModel(url) });
+  };
+  const city = (value, more) => ({ facts: [{ text: `Lives in ${value}`, subject: 'city', value, ...more }] });
+  const [ofBob] = await memory.forUser('bob').add('Lives in Ghent');
+  await add(city('Lyon'));
+  const [ghent] = await add(city('Ghent', { since: '2024-01-01' }));
+  await add(city('Oslo', { plan: true }));
+  expect(texts(await ann.list())).toEqual(['Plan: Lives in Oslo', 'Lives in Ghent']);
+  await add({ forget: [ghent.id, ofBob.id] });
+  expect(texts(await ann.list({ all: true }))).toEqual(['Plan: Lives in Oslo']);
+  expect(texts(await memory.forUser('bob').list())).toEqual(['Lives in Ghent']);
+});

@@ -90,8 +90,8 @@ function userTests(open, sdks) {
     await say('parcels');
     expect(JSON.stringify(desk.prompts())).toContain('Lyon');
     const seenBy = async (as) => shown((await prompts(as))[0]).join('\n');
-    expect(await seenBy('operator')).toMatch(/Mondays.*Lyon/s);
-    expect(await seenBy('viewer,approver')).toMatch(/Mondays"Memories that need the operator role, or were erased: 1/);
+    expect(await seenBy('operator')).toMatch(/Lyon.*Mondays/s);
+    expect(await seenBy('viewer,approver')).toMatch(/Mondays" \([\d-]+\)Memories that need the operator role, or were erased: 1/);
     const [turn] = await turns();
     const path = `/fleets/desk/messages/${turn.id}`;
     for (const { id: event } of (await get(`${path}/timeline`, {})).items)
@@ -99,9 +99,11 @@ function userTests(open, sdks) {
         expect(JSON.stringify(await get(`${path}/${route}`, { event, ...fields }))).not.toContain('Lyon');
 
     await api.post(`/memories/${id}/revise`, { fleet: 'desk', text: 'Lives in Ghent' }, { as: 'operator' });
-    expect(await seenBy('operator')).toMatch(/Mondays"\n- "Lives in Ghent"Memories that have changed since the call.*: 1/);
+    expect(await seenBy('operator')).toMatch(
+      /"Lives in Ghent".*\n.*Mondays" \([\d-]+\)Memories that have changed since the call.*: 1/,
+    );
     await api.post(`/memories/${id}/erase`, { fleet: 'desk' }, { as: 'operator' });
-    expect(await seenBy('operator')).toMatch(/Mondays"Memories that were erased: 1/);
+    expect(await seenBy('operator')).toMatch(/Mondays" \([\d-]+\)Memories that were erased: 1/);
   });
 
   it('previews the data of inputs and emitted messages, and finds a text in it', async () => {

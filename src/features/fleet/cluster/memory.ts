@@ -185,6 +185,7 @@ async function startReplica(
         await opened.flushStore();
         return ids;
       }, caller.signal),
+    userRecords: (caller) => retryDuringOutage(() => replica.userRecords(caller), caller.signal),
     change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
     learn: (request, caller, since) => retryDuringOutage(() => replica.learn(request, caller, since), caller.signal),
   };

@@ -15,7 +15,9 @@ import { asStorageFailure } from '../../flow/failures.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { noteStepInput } from '../../flow/step-runner.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
+import { userMemoryHooks } from '../../flow/user-memory-hooks.ts';
 import { refuseUndefinedUser } from '../../memory/errors.ts';
+import { forgetOwn, NEWEST_OWN, searchOwn } from './own-memories.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
 export interface Caller {
@@ -45,6 +47,8 @@ export interface RecallStore {
    * without a pause.
    */
   read(id: string): memory.EngramRecord | null;
+  /** All entries of the caller's end user, also those that have ended. It may include others, and checks no access. */
+  userRecords(caller: Caller): Promise<readonly memory.EngramRecord[]>;
   /** For a replica in a cluster: fetches what other nodes have learned. */
   catchUp?(signal: AbortSignal): Promise<void>;
   /**
@@ -113,6 +117,35 @@ export function memoryMethods(
       },
       { ledger: true },
     );
+  const recall = async (
+    runner: Pick<AgentContext, 'step' | 'busy'>,
+    query: string | memory.RecallRequest,
+    search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly string[]>,
+  ): Promise<memory.EngramRecord[]> => {
+    const store = rootStore.of?.(address) ?? rootStore;
+    const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
+    const ids = await runner.step(
+      'recall',
+      () => {
+        // A user's export lists their queries.
+        if (ctx.message.user !== undefined) noteStepInput(() => request);
+        return search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
+      },
+      { ledger: true },
+    );
+    // The step may have run on another node, so this replica may not have the memories yet.
+    if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await runner.busy(store.catchUp(ctx.signal));
+    const found = ids.flatMap((id) => store.read(id) ?? []);
+    return request.tags === undefined ? found : found.map((record) => withValuesFrom(found, record));
+  };
+  if (ctx.message.user !== undefined)
+    userMemoryHooks.set(ctx.message, {
+      recall: (runner) => recall(runner, NEWEST_OWN, (store, caller) => searchOwn(store, caller, ctx.message.time)),
+      forget(ids, { idempotencyKey, signal }) {
+        const caller = { ...callerFromContext(ctx, address), idempotencyKey, signal };
+        return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(rethrowMarkingStorage);
+      },
+    });
   return {
     async revise(id, given) {
       const fields = typeof given === 'string' ? { text: given } : given;
@@ -120,25 +153,7 @@ export function memoryMethods(
       await change('revise', id, revision);
     },
     forget: async (id) => change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
-    async recall(query) {
-      const store = rootStore.of?.(address) ?? rootStore;
-      const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
-      const ids = await ctx.step(
-        'recall',
-        () => {
-          // A user's export lists their queries.
-          if (ctx.message.user !== undefined) noteStepInput(() => request);
-          return store.search(request, callerFromContext(ctx, address)).catch(rethrowMarkingStorage);
-        },
-        {
-          ledger: true,
-        },
-      );
-      // The step may have run on another node, so this replica may not have the memories yet.
-      if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
-      const found = ids.flatMap((id) => store.read(id) ?? []);
-      return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
-    },
+    recall: (query) => recall(ctx, query, (store, caller, request) => store.search(request, caller)),
     learn(fact) {
       const what = 'the argument of learn()';
       const parsed = parseArgument(memory.LearnIntent, fact, what);

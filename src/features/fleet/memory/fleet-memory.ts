@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { memory } from '../../../core/contracts/index.ts';
 import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
@@ -113,6 +114,10 @@ export class FleetMemory implements RecallStore, UserMemory {
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     return found.filter(({ why }) => caller.accepts?.(why) !== false).map(({ id }) => id);
+  }
+
+  async userRecords({ userKey }: Caller): Promise<readonly memory.EngramRecord[]> {
+    return userKey === undefined ? [] : (await this.open()).userRecords(userHash(userKey), []);
   }
 
   /** The memory's metrics. Empty until it is open. */

@@ -50,6 +50,10 @@ export class SimulatedMemories implements RecallStore {
     return record === undefined ? null : structuredClone(this.#periods.apply(record));
   }
 
+  async userRecords(): Promise<readonly memory.EngramRecord[]> {
+    return [...this.#records.keys()].map((id) => this.read(id)!);
+  }
+
   async change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean> {
     const { idempotencyKey } = caller;
     if (this.#changes.has(idempotencyKey)) return true;

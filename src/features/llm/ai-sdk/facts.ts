@@ -5,12 +5,12 @@ import { checkArgument, is } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import type { DurableContext, DurableOptions } from '../durable-calls.ts';
 import { durable } from './durable.ts';
-import { extractFacts, toTranscript } from './extract-facts.ts';
+import { extractFacts, type KnownFact, toTranscript } from './extract-facts.ts';
+import { knownToUser, storeFacts } from './store-facts.ts';
 
-const KNOWN_MAX = 20;
+const RELATED_MAX = 20;
+const NEWEST_MAX = 100;
 const QUERY_CHARS_MAX = 4000;
-/** The scope that all of a user's agents share, into which `ctx.learn` writes. */
-const USER_SCOPE = /^instance\/~user\/\w+$/;
 
 /** The options of `learnFacts`. */
 export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep'> {
@@ -25,7 +25,8 @@ export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'model
 /**
  * Extracts facts with one model call, and passes each new fact to `ctx.learn`. The call is a step and counts against the budgets.
  * A new value for a subject, such as a new employer, ends the earlier value, and so does a fact for which the model names the
- * one that it replaces. An invalid fact is left out with a process warning. Returns the facts that it has learned.
+ * one that it replaces. An invalid fact is left out with a process warning. What the message's user asks to forget is
+ * erased from their own memories. Returns the facts that it has learned.
  *
  * @example
  * await learnFacts(ctx, `user: ${question}\nassistant: ${answer}`, { model, price });
@@ -43,21 +44,20 @@ export async function learnFacts(
   const { time, user } = ctx.message;
   // Show the model what is already known. Recall once by similarity and once without a query, because a new value of a fact often
   // shares no word with the old value.
-  const related = await ctx.recall({ text: transcript.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
-  const recalled = new Map([...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map((one) => [one.id, one]));
-  const { facts, rejected } = await extractFacts({
+  const related = await ctx.recall({ text: transcript.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: RELATED_MAX });
+  const recalled = new Map([...related, ...(await ctx.recall({ limit: NEWEST_MAX }))].map((one) => [one.id, one]));
+  const extracted = await extractFacts({
     settings: durable(ctx, { model }, { ...durableOptions, recordPrompts, stream: false }),
     conversation: transcript,
-    // A user's fact replaces only memories of the scope that it goes into. Without a user, tags may mark a fact as someone else's.
-    known: Array.from(recalled.values(), ({ id, scope, tags, text, subject, relation }) =>
-      (user === undefined ? tags.length === 0 : USER_SCOPE.test(scope))
-        ? { id, text, subject, relation }
-        : { text, subject, relation },
-    ),
+    known: Array.from(recalled.values(), user === undefined ? knownWithoutUser : knownToUser),
     now: time,
     instructions,
   });
-  for (const { reason } of rejected) process.emitWarning(`learnFacts left out a fact: ${reason}`, 'SkeinWarning');
-  for (const fact of facts) ctx.learn(fact);
-  return facts;
+  for (const { reason } of extracted.rejected) process.emitWarning(`learnFacts left out a fact: ${reason}`, 'SkeinWarning');
+  return storeFacts(ctx, extracted);
+}
+
+/** Tags may mark a fact as someone else's, so it gets no id. */
+function knownWithoutUser({ id, tags, text, subject, relation }: memory.EngramRecord): KnownFact {
+  return { ...(tags.length === 0 && { id }), text, subject, relation };
 }

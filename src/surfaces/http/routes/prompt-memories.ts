@@ -27,7 +27,7 @@ export function withoutMemories(conversation: Conversation): Conversation {
 async function readParts(
   request: ApiRequest,
   fleet: string,
-  { user, heading, memories }: RecalledMemories,
+  { user, heading, isDated, memories }: RecalledMemories,
 ): Promise<ModelPart[]> {
   const { person } = request;
   const ids = memories.map(({ id }) => id);
@@ -35,7 +35,9 @@ async function readParts(
   const readable = new Map(records.filter(({ scope }) => mayReadScope(person, scope)).map((one) => [one.id, one]));
   const shown = memories.flatMap(({ id, changed }) => {
     const record = readable.get(id);
-    return record === undefined ? [] : [{ line: memoryLine(record.text), hasChanged: record.changed !== changed }];
+    return record === undefined
+      ? []
+      : [{ line: memoryLine(record.text, isDated === true ? record : undefined), hasChanged: record.changed !== changed }];
   });
   const gone = notes.length === 0 ? 'were erased' : 'were erased or could not be read';
   const why = hasRole(person, 'operator') ? gone : `need the operator role, or ${gone}`;

@@ -12,6 +12,7 @@ export function regionalMemory(own: RecallStore, fleet: RecallStore): RecallStor
     learn: (...args) => own.learn(...args),
     change: (id, ...args) => (own.read(id) === null && fleet.read(id) !== null ? fleet : own).change(id, ...args),
     read: (id) => own.read(id) ?? fleet.read(id),
+    userRecords: async (caller) => (await Promise.all([own.userRecords(caller), fleet.userRecords(caller)])).flat(),
     catchUp: async (signal) => void (await Promise.all([own.catchUp?.(signal), fleet.catchUp?.(signal)])),
     async search(request, caller) {
       const found = await Promise.all([own.search(request, caller), fleet.search(request, caller)]);

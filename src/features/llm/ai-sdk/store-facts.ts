@@ -1,0 +1,27 @@
+/** Connects an extraction to the memory of a handler, for `learnFacts` and for chats. */
+import type { memory } from '../../../core/contracts/index.ts';
+import type { AgentContext, Step } from '../../flow/context.ts';
+import { userMemoryHooks } from '../../flow/user-memory-hooks.ts';
+import type { ExtractedFacts, KnownFact } from './extract-facts.ts';
+
+/** Describes a memory that was recalled for a user. A common one gets no id, so the model cannot name it. */
+export function knownToUser({ id, scope, text, subject, relation, object }: memory.EngramRecord): KnownFact {
+  const fact = { text, subject, relation, object };
+  return scope.startsWith('instance/~user/') ? { ...fact, id, isInOtherScope: scope.includes('/agent/') } : fact;
+}
+
+/** Erases what the message's user has asked to forget, learns the new facts, and returns those. */
+export async function storeFacts(
+  ctx: Pick<AgentContext, 'message' | 'step' | 'learn'>,
+  { facts, forget }: ExtractedFacts,
+): Promise<readonly memory.LearnRequest[]> {
+  const hooks = userMemoryHooks.get(ctx.message);
+  let learned = facts;
+  if (forget !== null && hooks !== undefined) {
+    // The step stores the facts, because a replay cannot compare them with the erased memories again.
+    const erase = (step: Step): Promise<typeof facts> => hooks.forget(forget, step).then(() => facts);
+    learned = await ctx.step('forget', erase, { ledger: true, maxAttempts: 5 });
+  }
+  for (const fact of learned) ctx.learn(fact);
+  return learned;
+}
