@@ -190,3 +190,20 @@ test("--env-file replaces .env, and a soak never gets the address of the user's 
   expect(await refusal('skein soak')).toContain('saw default,,default,.');
   expect(await refusal('SKEIN_ENV_FILE=none.env skein up', 4)).toMatch(/none.env cannot be read/);
 });
+
+test.each([
+  ['installed', { 'node_modules/server-only/index.js': "throw new Error('only for a Server Component');" }],
+  ['left to Next.js', {}],
+])('a project that imports server-only loads with that package %s', async (_, installed) => {
+  const project = scratchProject({
+    files: {
+      ...installed,
+      'node_modules/auth/index.js': "require('server-only');\nexports.user = 'ada';",
+      'fleet.ts': fleetOf("import 'server-only';\nimport { user } from 'auth';", 'user'),
+    },
+  });
+  await documentOf(project, 'skein up --check');
+  const running = await up(project);
+  expect(await ask(project)).toBe('ada');
+  await running.stop();
+});

@@ -17,6 +17,11 @@ import type { Inspect } from './type-imports.ts';
 
 const MANIFEST = new URL('../../../../../package.json', import.meta.url);
 const OWN_SPECIFIER = /^skein(?:\/|$)/;
+/**
+ * Stands in for `server-only`, which throws outside a React server build, and which Next.js does not require to be installed. It is
+ * imported only for that effect, so any module without effects will do, and a built-in one suits both `import` and `require`.
+ */
+const SERVER_ONLY = 'node:os';
 /** Code that makes a CommonJS module load its own file again through Node's regular `require`. See `#load`. */
 const REQUIRE_SELF = 'delete module.constructor._cache[__filename]; module.exports = module.require(__filename);';
 
@@ -55,6 +60,7 @@ export class ProjectLoader {
    * need a transform.
    */
   readonly #resolve: ResolveHookSync = (specifier, context, next) => {
+    if (specifier === 'server-only') return { url: SERVER_ONLY, shortCircuit: true };
     if (OWN_SPECIFIER.test(specifier))
       try {
         return next(specifier, context);
