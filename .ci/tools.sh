@@ -14,7 +14,7 @@ tools_for() {
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
-    llm) echo postgresql nats-server chromium llama chat_model ;;
+    llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;
     memory) echo postgresql nats-server redis-server llama models ;;
     mesh) echo postgresql nats-server iproute2 openssl curl chromium python_tools ;;
     surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go buildah debootstrap debian ;;
@@ -123,6 +123,16 @@ install_chat_model() {
   [ ! -f "$folder/model.gguf" ] || return 0
   python3 -m pip install --quiet --target "$folder/python" gguf==0.19.0 safetensors==0.8.0 huggingface_hub==2.8.0 &&
     PYTHONPATH="$folder/python" python3 test/real/export-chat-model.py "$folder/model.gguf"
+}
+
+# The oldest release of the AI SDK that the adapter accepts, the one that Vercel's chat template pins, and the newest.
+install_ai_sdks() {
+  local version prefix
+  for version in 7.0.0 7.0.15 7.1.5; do
+    prefix="$tools-ai-sdks/$version"
+    [ ! -f "$prefix/ready" ] || continue
+    npm install --prefix "$prefix" --ignore-scripts --loglevel=error "ai@$version" zod@4.6.7 && touch "$prefix/ready" || return
+  done
 }
 
 # GitHub's OpenAPI description is one file of a 400 MB package, which is therefore no dependency.

@@ -37,3 +37,12 @@ export function installedSdk<T>(name: string, supported: string, entryPoint: str
   };
   return () => (sdk ??= load());
 }
+
+/** Loads a package in whichever version is installed, or returns undefined if there is none that loads. */
+export function findSdk(name: string): unknown {
+  try {
+    return createRequire(import.meta.url)(fileURLToPath(import.meta.resolve(name)));
+  } catch {
+    return undefined;
+  }
+}

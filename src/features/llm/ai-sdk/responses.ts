@@ -212,7 +212,11 @@ function toError(error: unknown, model: string): Error {
   const details = outer.response?.error ?? outer.error ?? outer;
   const { message = error, type, code, statusCode, data = error } = details;
   const isRetryable = isModelRetryable(details);
-  return new StreamProviderError({ message: errorMessage(message), type, code, statusCode, isRetryable, data } as never);
+  const fields = { message: errorMessage(message), type, code, statusCode, isRetryable, data };
+  // Early releases of `ai` 7 lack the class.
+  return StreamProviderError === undefined
+    ? Object.assign(new Error(fields.message), fields)
+    : new StreamProviderError(fields as never);
 }
 
 /**

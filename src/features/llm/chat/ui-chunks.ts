@@ -44,6 +44,8 @@ export class UiChunks {
   #stepPart: number | null = null;
   /** Whether the current model step was just retracted, so that its retry must not send `start-step` again. */
   #isReset = false;
+  /** Whether the current model step has anything to retract. */
+  #hasContent = false;
   /** The stream parts whose model steps have finished, and so can no longer be retracted. */
   readonly #finishedParts = new Set<number>();
   /** The tool calls without an output, and whether each has had an approval request. */
@@ -84,6 +86,7 @@ export class UiChunks {
       return [...(this.#stepPart === null ? [] : this.discard(this.#stepPart)!), chunk];
     }
     const before = this.#endBlock();
+    this.#hasContent = type !== 'start-step';
     if (type === 'start-step') {
       const [isRepeated, previous] = [this.#isReset, this.#stepPart];
       [this.#isReset, this.#stepPart, this.#denials] = [false, part, []];
@@ -122,6 +125,8 @@ export class UiChunks {
     [this.#block, this.#isReset] = [null, true];
     this.#openCalls.clear();
     this.#clientCalls.clear();
+    if (!this.#hasContent) return [];
+    this.#hasContent = false;
     return [{ type: 'reset-step' }];
   }
 
@@ -152,6 +157,7 @@ export class UiChunks {
   }
 
   #delta(kind: string, delta: string): UiChunk[] {
+    this.#hasContent = true;
     if (this.#block?.kind === kind) return [{ type: `${kind}-delta`, id: this.#block.id, delta }];
     const before = this.#endBlock();
     const id = String((this.#blocks += 1));
