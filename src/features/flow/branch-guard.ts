@@ -20,7 +20,7 @@ import {
 import type { ExecutionOptions, RunEnd, StartedOperation } from './execution-types.ts';
 import { asFinal } from './failures.ts';
 import { HOLD_BACK_MS, type HoldBackTimers } from './hold-back.ts';
-import type { PlacedOperation } from './operation-order.ts';
+import { isUnordered, type PlacedOperation } from './operation-order.ts';
 import { describeOperation, hasEffect } from './started-operation.ts';
 
 interface GuardedRun {
@@ -108,15 +108,16 @@ export class BranchGuard {
    * only take the same items again if they get their results in the stored order.
    * - Only a name identifies the operation. Its result waits in case a second operation with that name starts.
    */
-  holdsBack({ at, kind, branch }: EndedEntry, started: StartedOperation | undefined): boolean {
-    const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
+  holdsBack({ at, kind, branch = '' }: EndedEntry, started: StartedOperation | undefined): boolean {
+    if (started === undefined && isUnordered({ branch })) return false;
+    const isHeld = started === undefined ? branch !== '' && at < COMPENSATIONS : started.isUncertain && started.isStored;
     if (!isHeld || kind === 'sleep') return false;
     return this.#timers.isStillWaiting(started === undefined ? 'forEarlierResult' : 'forNamesake');
   }
 
   /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
   #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
-    if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
+    if (started.kind === 'sleep' || (started.branch !== undefined && started.branch !== '*' && !isNumbered(started))) return true;
     if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started)))
       return this.#failAsAmbiguous(started, false);
     if (isAfterIo)

@@ -36,7 +36,7 @@ import type { BeginOperation, DecodeEnding, ExecutionOptions, RunEnd, StartedOpe
 import { asFinal } from './failures.ts';
 import { HoldBackTimers } from './hold-back.ts';
 import { type MapItem, MapItems } from './map-items.ts';
-import { OperationOrder, type PlacedOperation } from './operation-order.ts';
+import { isUnordered, OperationOrder, type PlacedOperation, type Unordered } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
 import { createOperation, describeOperation, hasEffect, mismatchEnd, type OperationRequest } from './started-operation.ts';
@@ -78,7 +78,7 @@ export class Execution {
   isSpoiled = false;
   /** The number of results that the handler has received. */
   deliveries = 0;
-  /** The position of the operation whose result was delivered last, or -1. */
+  /** The position of the ordered operation whose result was delivered last, or -1. */
   lastEnded = -1;
   /** The steps that the handler had not waited for when it returned. */
   abandoned: readonly StartedOperation[] = [];
@@ -141,6 +141,15 @@ export class Execution {
     return this.#options.canSuspend && this.#busyCount === 0;
   }
 
+  get canSuspend(): boolean {
+    return this.#options.canSuspend;
+  }
+
+  /** Makes the operations that start from now on unordered (see `operation-order.ts`), or with undefined ends that. */
+  matchByName(which: Unordered | undefined): void {
+    this.#order.unordered = which;
+  }
+
   /** The items of `ctx.map`. Read it only once the handler runs. */
   get items(): MapItems {
     return (this.#items ??= new MapItems(this.log, this.#order));
@@ -162,7 +171,9 @@ export class Execution {
 
   /** Whether the log has results that the handler has not received, of operations that it has not started. */
   get isBehindStored(): boolean {
-    return [...this.log.undelivered.keys()].some((at) => at < COMPENSATIONS && !this.started.has(at));
+    return [...this.log.undelivered.values()].some(
+      (entry) => entry.at < COMPENSATIONS && !this.started.has(entry.at) && !isUnordered(entry),
+    );
   }
 
   /** Adds an entry to the step log and reacts to it. A `returned` entry means that a wait has given its signal back. */
@@ -465,7 +476,8 @@ export class Execution {
   #checkAllStarted(): boolean {
     for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
-      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#stop(mismatchEnd(logged, 'returns'));
+      if (logged !== undefined && logged.state !== 'void' && !isUnordered(logged) && !this.started.has(at))
+        this.#stop(mismatchEnd(logged, 'returns'));
     }
     for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#stop(mismatchEnd(logged, 'returns'));
     return this.#end === null;
@@ -561,9 +573,15 @@ export class Execution {
 
   /** Ends a `replay` once the handler has received all stored results and waits for something new. */
   #checkReplay(): void {
-    for (const at of this.log.undelivered.keys()) if (at < COMPENSATIONS) return;
+    // A new unordered operation cannot run here, so the handler will not reach the results behind it.
+    const isBlocked = [...this.started.values()].some((started) => isUnordered(started) && !started.wasStarted);
+    for (const entry of this.log.undelivered.values()) if (entry.at < COMPENSATIONS && !isUnordered(entry) && !isBlocked) return;
     this.#replay!.onCaughtUp();
     if (this.#openCount > 0 && this.#busyCount === 0) this.#replay!.done();
+  }
+
+  get #hasOpenUnordered(): boolean {
+    return [...this.started.values()].some((started) => isUnordered(started) && started.state === 'open');
   }
 
   /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
@@ -571,6 +589,8 @@ export class Execution {
     if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
     for (const entry of this.log.undelivered.values()) {
       const started = this.started.get(entry.at);
+      // The handler reaches the other operations only after the unordered ones, even if it has stored them earlier.
+      if (started === undefined && this.#order.unordered !== undefined && this.#hasOpenUnordered) continue;
       if (this.#guard.holdsBack(entry, started)) return true;
       if (started === undefined || started.state === 'abandoned') continue;
       this.log.undelivered.delete(entry.at);
@@ -594,7 +614,7 @@ export class Execution {
       if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
       this.#close(started, 'ended');
       [started.ending, started.deliveredAt] = [entry, this.deliveries];
-      this.lastEnded = started.at;
+      if (!isUnordered(started)) this.lastEnded = started.at;
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
       if (started.owner !== undefined) started.owner.deliveries = this.deliveries;

@@ -122,6 +122,18 @@ export { type WaitingSend, WaitingSends } from './admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';
 export { beforeReturn, hasMarker } from './run-hooks.ts';
+export {
+  authorizationName,
+  contextItems,
+  type Decision,
+  DECISION,
+  type DecisionOptions,
+  executions,
+  operationsAhead,
+} from './run-log.ts';
+export { currentBranch } from './call-sites.ts';
+export { findRethrown } from './caught-failures.ts';
+export { isNumbered, type LoggedOperation } from './core/index.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';

@@ -7,6 +7,7 @@
  * - `?3`: the operation began after such I/O, in code that the stack trace does not connect to the handler (`isHidden`). It is
  * the fourth operation with its name.
  * - `+3`: it is the fourth operation with its name, and follows an operation with a `?` label.
+ * - `*`, followed by any indexes: it is *unordered*. A replay finds it by its name, and need not start it.
  * - The empty string: any other operation.
  *
  * Labels with `?` or `+` are called numbered. A position is claimed once an operation of this run has taken it.
@@ -32,7 +33,16 @@ export interface PlacedOperation extends Operation {
 /** The stored operations of the handler itself, or of one item of `ctx.map`. */
 type Sequence = Pick<StepLog, 'operations' | 'extent' | 'hasNumbered'>;
 
+/** Which operations are unordered: all, or those that are not stored at their position. */
+export type Unordered = 'all' | 'new';
+
+export function isUnordered(operation: Pick<Operation, 'branch'> | undefined): boolean {
+  return operation?.branch?.[0] === '*';
+}
+
 export class OperationOrder {
+  /** Applies to the operations that start while it is set. */
+  unordered: Unordered | undefined;
   readonly #log: Sequence;
   /** The order that keeps track of turns. The items of `ctx.map` share that of their handler. */
   readonly #root: OperationOrder;
@@ -61,7 +71,7 @@ export class OperationOrder {
   }
 
   get next(): number {
-    while (this.#claimedPositions.has(this.#next)) this.#next += 1;
+    while (this.#claimedPositions.has(this.#next) || isUnordered(this.#log.operations.get(this.#next))) this.#next += 1;
     return this.#next;
   }
 
@@ -81,6 +91,17 @@ export class OperationOrder {
    * indexes, an empty string in sequential code, or null if the stack does not lead to the handler.
    */
   place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
+    const placed = this.#placeInOrder(kind, name, indexes);
+    // The items of a map are stored below its position, and all have to start again.
+    if (this.unordered === undefined || kind === 'map') return placed;
+    const isSame = (logged: LoggedOperation | undefined): boolean => logged?.kind === kind && logged.name === name;
+    const branch = `*${indexes ?? ''}`;
+    const stored = this.#findUnclaimed((logged) => isSame(logged) && logged!.branch === branch, 0);
+    if (stored === undefined && this.unordered === 'new' && isSame(this.#log.operations.get(placed.at))) return placed;
+    return { ...placed, at: stored ?? this.#firstFreePosition(), branch };
+  }
+
+  #placeInOrder(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
     const isAfterIo = !this.#root.#isInTurn;
     this.#root.beginTurn();
     this.#root.#isInIoTurn ||= isAfterIo;
@@ -132,12 +153,14 @@ export class OperationOrder {
     // A new map must not pass over stored operations, because its items would repeat their work.
     if (isHidden && kind !== 'map')
       return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
-    return this.#findUnclaimed((each) => each === undefined || !isNumbered(each)) ?? this.#firstFreePosition();
+    return (
+      this.#findUnclaimed((each) => each === undefined || !(isNumbered(each) || isUnordered(each))) ?? this.#firstFreePosition()
+    );
   }
 
-  #findUnclaimed(matches: (logged: LoggedOperation | undefined) => boolean): number | undefined {
+  #findUnclaimed(matches: (logged: LoggedOperation | undefined) => boolean, from: number = this.next): number | undefined {
     const { operations, extent } = this.#log;
-    for (let at = this.next; at < extent; at++) if (!this.#claimedPositions.has(at) && matches(operations.get(at))) return at;
+    for (let at = from; at < extent; at++) if (!this.#claimedPositions.has(at) && matches(operations.get(at))) return at;
     return undefined;
   }
 

@@ -8,7 +8,6 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import {
-  canonicalJson,
   checkArgument,
   checkOptions,
   InvalidOptionError,
@@ -20,15 +19,7 @@ import {
   sha256Hex,
 } from '../../core/kernel/index.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
-import type {
-  Authorization,
-  AuthorizeOptions,
-  CallAllOptions,
-  Duration,
-  MapOptions,
-  SignalOptions,
-  StepOptions,
-} from './context.ts';
+import type { AuthorizeOptions, CallAllOptions, Duration, MapOptions, SignalOptions, StepOptions } from './context.ts';
 import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest, TOOL_TYPE } from './core/index.ts';
 import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
@@ -38,6 +29,7 @@ import { startMap } from './map.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
+import { authorizationName, type Decision, DECISION, type DecisionOptions } from './run-log.ts';
 import { acceptDeliveryOptions, type DeliveryOptions } from './send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from './values.ts';
@@ -266,29 +258,35 @@ export class Operations {
    * approval. It is then sent as a call to a system agent (`TOOL_TYPE`), so that the policy gate holds or denies it like any
    * other message. Otherwise this only stores that the tool call was allowed.
    */
-  authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
+  authorize(agent: string, tool: string, input: unknown, options: DecisionOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
     this.steps.checkCaller('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
     const description = `the input of the tool ${tool}`;
     const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, description);
+    const decision = options[DECISION];
     const needsApproval = options.approval !== undefined;
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
+      if (decision?.denial !== undefined) {
+        const value = await storePayload(blobs, { denial: decision.denial.toWellFormed() }, description);
+        return void execution.send({ do: 'store', ...operation, value }, JSON.stringify(value).length);
+      }
       if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
         return void execution.send({ do: 'store', ...operation });
       const stored = await storePayload(blobs, data, description);
       void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
       void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
     };
-    const decode = ({ error }: Ending): Authorization => {
+    const decode = ({ value, error }: Ending): unknown => {
+      if (value != null && decision !== undefined) return this.#load(value, description, toDecision);
       if (error === undefined) return { allowed: true };
       if (error.reason !== 'denied') throw errorFrom(error);
       return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
     };
-    // The hash tells parallel calls of one tool apart.
-    return execution.start('call', `authorize ${tool} ${sha256Hex(canonicalJson(data)).slice(0, 8)}`, begin, decode, data);
+    if (decision !== undefined) return execution.start('call', decision.name, begin, decode);
+    return execution.start('call', authorizationName(tool, data), begin, decode, data);
   }
 
   #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
@@ -400,6 +398,11 @@ export class Operations {
       ? then(stored)
       : loadPayload(this.#options.environment().blobs, stored, description).then(then);
   }
+}
+
+function toDecision(stored: Json): Decision {
+  const { denial, input = null } = stored as { readonly denial?: string; readonly input?: Json };
+  return denial === undefined ? { allowed: true, approved: { input } } : { allowed: false, reason: denial };
 }
 
 /** Splits a list into parts that each fit into one request to the actor. */

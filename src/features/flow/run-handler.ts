@@ -53,7 +53,8 @@ import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
-import { beforeReturn, storedMarkers } from './run-hooks.ts';
+import { beforeReturn } from './run-hooks.ts';
+import { contextItems, executions } from './run-log.ts';
 import { Publisher } from './publisher.ts';
 import { trackWrappedCalls } from './race.ts';
 import { ReplayCheck } from './replay-check.ts';
@@ -293,6 +294,8 @@ class HandlerRun implements SuspendedRun {
     const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
     // The handler threw before it had reached all its stored results, so some compensations may be missing.
     if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
+    if (isCheck !== true && this.#execution.isBehindStored)
+      throw asFinal(new Error('the handler starts a new step before its stored ones, so its compensations cannot be found'));
     if (isCheck !== true) return this.#operations.compensate();
     // A check fails on an error, unless that is a stored failure or the abort that ends the replay.
     if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
@@ -409,8 +412,11 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
-    const itemContext = (item: MapItem): AgentContext =>
-      this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+    const itemContext = (item: MapItem): AgentContext => {
+      const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+      contextItems.set(ctx, item);
+      return ctx;
+    };
     return this.#completeContext({ ...fields }, signal);
   }
 
@@ -423,7 +429,7 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
-    storedMarkers.set(ctx.message, this.#execution.log.patches);
+    executions.set(ctx.message, this.#execution);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;

@@ -1,11 +1,10 @@
 /** Lets Skein's own features read a run's markers, and finish their work when its handler returns. */
 import type { AgentContext } from './context.ts';
+import { executions } from './run-log.ts';
 
-/** The markers that `ctx.patched` has stored, by the run's `ctx.message`. Asking `ctx.patched` could store a new one. */
-export const storedMarkers: WeakMap<object, ReadonlySet<string>> = new WeakMap();
-
+/** Whether `ctx.patched` has stored the marker. Asking `ctx.patched` could store a new one. */
 export function hasMarker({ message }: Pick<AgentContext, 'message'>, name: string): boolean {
-  return storedMarkers.get(message)?.has(name) === true;
+  return executions.get(message)?.log.patches.has(name) === true;
 }
 
 /**

@@ -9,19 +9,21 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
+import { type Decision, DECISION, type DecisionOptions } from '../flow/run-log.ts';
 import { failRunningStep, noteStepInput, runningStep } from '../flow/step-runner.ts';
 import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
+import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
+import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
 import { countingUsage, unobserved, type UsageAccount } from './tool-usage.ts';
 
 export { currentStep, type ToolCall } from './tool-step.ts';
 
 const CHARS_PER_TOKEN = 4;
-const REASON_CHARS_MAX = 400;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
 
 /** How model and tool calls run. */
@@ -51,7 +53,13 @@ export type DurableContext = Pick<
 > &
   Partial<Pick<AgentContext, 'idempotencyKey'>>;
 
-type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
+/** What the application's settings say about a tool call. */
+export interface ApprovalNeed {
+  /** The call waits for a person, who is shown this text as the reason. */
+  readonly approval?: string | undefined;
+  /** The call is denied, for this reason. */
+  readonly denial?: string | undefined;
+}
 
 /** One attempt at a model call. */
 export interface ModelAttempt {
@@ -100,8 +108,6 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
   toolSteps: anObject,
 };
 
-/** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
-const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
 
 /**
@@ -124,6 +130,7 @@ export class DurableCalls {
   readonly streams: boolean;
   /** Set if the run answers the turn of a chat. */
   readonly turn: TurnHooks | undefined;
+  readonly decisions: StoredDecisions;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
@@ -147,6 +154,7 @@ export class DurableCalls {
     checkArgument(owner, 'ctx', ctx, aContext);
     checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
     this.#ctx = ctx;
+    this.decisions = new StoredDecisions(ctx);
     this.#options = options;
     this.#sdk = sdk;
     this.#tools = new ToolSteps(ctx, sdk);
@@ -257,27 +265,33 @@ export class DurableCalls {
 
   /**
    * Checks a tool call against the policy, and writes the request and the decision to the stream.
-   * - `approval`: the call also waits for a person, who is shown this text as the reason.
-   * - `denial`: the application has already denied the call, and this text is returned as the reason.
+   * A stored decision stands, whatever the settings say now.
    */
-  async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
+  async authorize(
+    call: ToolCall,
+    need: ApprovalNeed,
+    stored: StoredDecision | undefined = this.decisions.find(call),
+  ): Promise<Decision> {
     const { id: toolCallId, name } = call;
     const outer = enclosingTool(this.#ctx)?.name;
     if (outer !== undefined) throw refuseInToolStep(outer, `the tool ${name} cannot be called inside the tool ${outer}`);
     const input = toJson(call.input);
-    const number = (authorizations.get(this.#ctx) ?? 0) + 1;
-    authorizations.set(this.#ctx, number);
-    // The items of `ctx.map` count separately, and their idempotency keys end with what tells them apart.
-    const tag = `${number}${/\/k([^/]+)$/.exec(this.#ctx.idempotencyKey ?? '')?.[1]?.replace(/^/, '-') ?? ''}`;
+    const wasAsked = stored?.wasAsked ?? need.approval !== undefined;
+    const approval = wasAsked ? (need.approval ?? defaultReason(name)) : undefined;
+    const nextTag = this.decisions.nextTag();
+    const tag = stored?.tag ?? nextTag;
     const approvalId = `${this.#ctx.message.id}-${tag}`;
     const request = { type: 'tool-approval-request', approvalId, toolCallId };
     void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
     if (approval !== undefined) void this.#write({ ...request, reason: approval });
-    const shortened =
-      approval !== undefined && approval.length > REASON_CHARS_MAX ? `${approval.slice(0, REASON_CHARS_MAX)}…` : approval;
-    const options = shortened === undefined ? {} : { approval: `${shortened.toWellFormed()} [call ${tag}]` };
-    const verdict: Verdict =
-      denial === undefined ? await this.#ctx.authorize(name, input, options) : { allowed: false, reason: denial };
+    const { denial } = need;
+    const options: DecisionOptions = {
+      ...(approval !== undefined && { approval: taggedReason(approval, tag) }),
+      [DECISION]: { name: stored?.name ?? decisionName(call, wasAsked ? tag : undefined), denial },
+    };
+    // Release 0.4.0 did not store the application's denials.
+    const isUnstored = stored === undefined && denial !== undefined && !this.#ctx.patched('skein: denials are stored');
+    const verdict: Decision = isUnstored ? { allowed: false, reason: denial } : await this.#ctx.authorize(name, input, options);
     if (verdict.allowed && approval === undefined) return verdict;
     if (approval === undefined) void this.#write({ ...request, isAutomatic: true });
     const reason = verdict.allowed ? undefined : verdict.reason;
@@ -290,7 +304,8 @@ export class DurableCalls {
   async tool(call: ToolCall, callerSignal: AbortSignal | undefined, given: RunTool): Promise<unknown> {
     const { id: toolCallId, name } = call;
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
-    const execute = this.turn?.startTool(call) ?? given;
+    const fromPage = this.turn && replayClientCall(this.#ctx, call);
+    const execute = this.turn?.startTool(call) ?? fromPage ?? given;
     const run: RunTool = (...args) => countingUsage(`the tool ${name}`, this.#account, () => execute(...args));
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
@@ -298,7 +313,7 @@ export class DurableCalls {
       void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
     let output: unknown;
     try {
-      output = await (options === false || call.isAgent === true
+      output = await (options === false || fromPage !== undefined || call.isAgent === true
         ? run(callerSignal, (one) => call.onProgress?.([one]))
         : this.#tools.run(call, options, callerSignal, run, show));
     } catch (error) {

@@ -20,6 +20,8 @@ export interface ToolCall {
   readonly id: string;
   readonly name: string;
   readonly input: unknown;
+  /** The arguments as the model wrote them, if a schema has made `input` of them. */
+  readonly modelInput?: string | undefined;
   /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
   readonly isDynamic?: boolean;
   /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
@@ -28,6 +30,8 @@ export interface ToolCall {
   readonly isWithheld?: boolean;
   /** Whether the tool runs an agent whose own calls are steps. The tool is then not a step. */
   readonly isAgent?: boolean;
+  /** Whether the tool is gone, or no longer accepts the input. */
+  readonly isOutdated?: boolean;
   /** Default: the tool's name and the call's id. */
   readonly stepName?: string;
   /** Receives the tool's preliminary outputs once they are stored. */

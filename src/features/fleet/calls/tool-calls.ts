@@ -12,6 +12,7 @@ const ToolCall: Contract<{ tool: string; input: unknown; approval?: string }> = 
   Type.Object({ tool: Type.String(), input: Type.Unknown(), approval: Type.Optional(Type.String()) }),
 );
 
+/** It returns the input, so that the caller's step log has what was approved. */
 export function toolAgent(): Agent {
-  return agent(TOOL_AGENT, { offers: [ToolCall], concurrency: 64 }, () => null);
+  return agent(TOOL_AGENT, { offers: [ToolCall], concurrency: 64 }, ({ input }) => ({ input }));
 }

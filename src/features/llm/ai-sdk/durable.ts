@@ -4,12 +4,21 @@
  */
 import { isDeepStrictEqual, types } from 'node:util';
 import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
-import { checkArgument, is } from '../../../core/kernel/index.ts';
+import { checkArgument, is, type Json } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { runningStep } from '../../flow/step-runner.ts';
-import { claimContext } from '../context-changes.ts';
-import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall, warnOnce } from '../durable-calls.ts';
+import { claimContext, isReference } from '../context-changes.ts';
+import {
+  type ApprovalNeed,
+  DurableCalls,
+  type DurableContext,
+  type DurableOptions,
+  type ToolCall,
+  warnOnce,
+} from '../durable-calls.ts';
+import { defaultReason, notRun } from '../stored-decisions.ts';
 import { enclosingTool } from '../tool-step.ts';
+import { approvedInput, ChangedTools, type ToolSettings } from './changed-tools.ts';
 import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
 import { durableEmbeddingModel, durableImageModel } from './other-models.ts';
 import { findLostChange, type StepQuery } from './prepared-steps.ts';
@@ -46,7 +55,16 @@ interface ExecuteOptions {
   readonly context?: unknown;
 }
 
-interface Settings extends Partial<ModelSettings>, ResponseSettings {
+/** A tool call that the approval hook has allowed. */
+interface AllowedCall {
+  readonly contexts: object;
+  /** The input that its approver saw. */
+  readonly approved: Json | undefined;
+  /** Why it must not run, unless its result is stored. */
+  readonly refusal: string | undefined;
+}
+
+interface Settings extends Partial<ModelSettings>, ResponseSettings, ToolSettings {
   readonly runtimeContext?: unknown;
   readonly toolsContext?: unknown;
   readonly toolApproval?: ToolApproval;
@@ -133,8 +151,11 @@ function durableSettings(
     return streamed === undefined ? start() : streamed.track(ctx, start, isAborted);
   };
   const wrapped = new WeakSet<object>();
-  // The tool calls that the approval hook has allowed and that have not run yet, each with the contexts of its run.
-  const authorized = new Map<string, object>();
+  const wrappedExecutes = new WeakSet<object>();
+  const changed = new ChangedTools(calls.decisions);
+  // By id and tool: the calls that have not run yet. A response may repeat an id, so each is also known by its parsed input.
+  const authorized = new Map<string, AllowedCall>();
+  const authorizedInputs = new WeakMap<object, AllowedCall>();
   const claim = (given: Pick<Settings, 'toolsContext' | 'runtimeContext'> | undefined): void => {
     for (const context of [given?.toolsContext, given?.runtimeContext]) claimContext(context, ctx.message.id);
   };
@@ -162,17 +183,31 @@ function durableSettings(
       onProgress?: (outputs: readonly unknown[]) => void,
     ): Promise<unknown> => {
       const { toolCallId: id, abortSignal: callerSignal } = given;
-      const context = authorized.get(id + name) ?? given.context;
-      const call: ToolCall = { id, name, input, isDynamic: tool.type === 'dynamic', context, ...(onProgress && { onProgress }) };
+      const allowed = authorizedInputs.get(input as object) ?? authorized.get(id + name);
+      authorizedInputs.delete(input as object);
+      const { contexts: context = given.context, refusal = changed.findRefusal(input) } = allowed ?? {};
+      let approved = allowed?.approved;
+      const call: ToolCall = {
+        id,
+        name,
+        input,
+        isOutdated: refusal !== undefined,
+        isDynamic: tool.type === 'dynamic',
+        context,
+        ...(onProgress && { onProgress }),
+      };
       // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
       // if another tool calls this tool.
       if (!authorized.delete(id + name)) {
-        const verdict = await calls.authorize(call, {});
+        const verdict = await calls.authorize({ ...call, modelInput: changed.modelInput(id, name) }, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
+        approved ??= verdict.approved?.input;
       }
-      return await calls.tool(call, callerSignal, (abortSignal, progress) =>
-        finalOutput(execute.call(tool, input, { ...given, abortSignal }), progress),
-      );
+      return await calls.tool(call, callerSignal, async (abortSignal, progress) => {
+        if (refusal !== undefined) throw new Error(refusal);
+        const checked = approved === undefined ? input : await approvedInput(name, tool, input, approved);
+        return await finalOutput(execute.call(tool, checked, { ...given, abortSignal }), progress);
+      });
     };
     // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in one.
     async function* runGenerator(input: unknown, given: ExecuteOptions): AsyncGenerator {
@@ -183,10 +218,9 @@ function durableSettings(
       yield output;
     }
     const isGenerator = types.isGeneratorFunction(execute) && types.isAsyncFunction(execute);
-    return {
-      ...tool,
-      execute: isGenerator ? runGenerator : (input: unknown, given: ExecuteOptions) => run(input, given),
-    } as ToolSet[string];
+    const durableExecute = isGenerator ? runGenerator : (input: unknown, given: ExecuteOptions): unknown => run(input, given);
+    wrappedExecutes.add(durableExecute);
+    return { ...tool, execute: durableExecute } as ToolSet[string];
   };
 
   // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets Skein decide and wait for a
@@ -197,17 +231,26 @@ function durableSettings(
       const { toolCallId: id, toolName: name, input, providerExecuted, dynamic } = query.toolCall;
       // A context that was passed beside the result of `durable` first appears here.
       claim(query);
-      const status = await evaluateAppApproval(appApproval, query);
-      if (providerExecuted === true || query.tools?.[name]?.execute === undefined) return status;
-      const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
-      const verdict = await calls.authorize(
-        { id, name, input, isDynamic: dynamic === true },
-        type === 'denied'
-          ? { denial: reason ?? `The tool ${name} is not allowed` }
-          : { approval: type === 'user-approval' ? (reason ?? `The tool ${name} needs approval`) : undefined },
-      );
+      if (providerExecuted === true || query.tools?.[name]?.execute === undefined)
+        return await evaluateAppApproval(appApproval, query);
+      const call = { id, name, input, modelInput: changed.modelInput(id, name), isDynamic: dynamic === true };
+      let refusal = changed.findRefusal(input);
+      let stored = calls.decisions.find(call);
+      const isDecided = stored?.isPreceded === false || refusal !== undefined;
+      const need = isDecided ? {} : toNeed(name, await evaluateAppApproval(appApproval, query));
+      if (need.denial === undefined) {
+        stored ??= calls.decisions.find(call, need.approval) ?? calls.decisions.findNext(name);
+        // The earlier run has found the call invalid, and has told the model so.
+        if (stored === undefined && calls.turn !== undefined && calls.decisions.hasMovedOn)
+          return { type: 'denied', reason: `The tool ${name} did not run.` };
+      }
+      const verdict = await calls.authorize(call, need, stored);
       if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
-      authorized.set(id + name, findContexts(query));
+      // An approval that was given under release 0.4.0 has only the hash of its input.
+      if (stored?.isUnverified === true && stored.wasAsked && verdict.approved === undefined) refusal ??= notRun(name, 'changed');
+      const allowed = { contexts: findContexts(query), approved: verdict.approved?.input, refusal };
+      authorized.set(id + name, allowed);
+      if (isReference(input)) authorizedInputs.set(input, allowed);
       return 'not-applicable';
     };
 
@@ -217,14 +260,20 @@ function durableSettings(
       ? given
       : {
           ...given,
-          model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel, outer, options.stream, startCall)),
+          model: wrapOnce(givenModel, (model) =>
+            durableModel(calls, model as LanguageModel, outer, options.stream, startCall, changed),
+          ),
         };
   };
 
-  const wrap = (given: Settings): Settings => {
+  const wrap = (own: Settings, isComplete: boolean): Settings => {
+    const given = isComplete ? changed.extend(own) : own;
     const { tools, toolApproval = {}, prepareStep, prepareCall } = given;
     claim(given);
-    const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, wrapOnce(tool, (one) => wrapTool(name, one))]);
+    const entries = Object.entries(tools ?? {}).map(([name, tool]) => [
+      name,
+      wrappedExecutes.has(tool.execute!) ? tool : wrapTool(name, tool),
+    ]);
     const result: Record<string, unknown> = {
       ...wrapModel(given, given),
       toolApproval: wrapOnce(toolApproval, wrapApproval),
@@ -239,7 +288,7 @@ function durableSettings(
         const problem = enclosingTool(ctx) === undefined ? findLostChange(ctx, step, prepared) : null;
         // The model call throws the error, because `streamText` would only report one from here.
         if (problem !== null) calls.failNextCall(new NonRetryableError(problem));
-        return wrapModel(prepared, given);
+        return wrapModel(changed.activate(prepared), given);
       });
     if (prepareCall)
       result.prepareCall = async (call: Settings) => {
@@ -247,11 +296,11 @@ function durableSettings(
         // Another call may have the tool.
         const problem = findUnknownTool('durable', options.toolSteps, { ...tools, ...prepared.tools });
         if (problem !== null) warnOnce(problem);
-        return wrap(prepared);
+        return wrap(prepared, true);
       };
     return result;
   };
-  return wrap(settings);
+  return wrap(settings, settings.prepareCall === undefined);
 }
 
 function hasMethod(value: unknown, name: string): boolean {
@@ -271,6 +320,12 @@ async function evaluateAppApproval(appApproval: ToolApproval, query: ApprovalQue
   return (typeof needs === 'function' ? await needs(input, { toolCallId, messages, context }) : needs)
     ? 'user-approval'
     : undefined;
+}
+
+function toNeed(name: string, status: ToolApprovalStatus): ApprovalNeed {
+  const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
+  if (type === 'denied') return { denial: reason ?? `The tool ${name} is not allowed` };
+  return type === 'user-approval' ? { approval: reason ?? defaultReason(name) } : {};
 }
 
 /** Returns a tool's final output. A tool may yield preliminary outputs first. */

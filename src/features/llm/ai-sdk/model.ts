@@ -8,6 +8,7 @@ import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
+import type { ChangedTools } from './changed-tools.ts';
 import {
   type ChunkTimeouts,
   type Model,
@@ -37,8 +38,10 @@ export function durableModel(
   { include, timeout }: ResponseSettings,
   stream: boolean | undefined,
   startCall: StartCall,
+  changed: ChangedTools,
 ): LanguageModel {
-  const respond = async (model: Model, params: Params, isStreamed: boolean, onAborted?: () => void): Promise<Response> => {
+  const respond = async (model: Model, asked: Params, isStreamed: boolean, onAborted?: () => void): Promise<Response> => {
+    const params = changed.hide(asked);
     if (!Array.isArray(params.prompt)) throw unsupportedModel(model.modelId);
     // Structured output is read whole for a caller that does not stream: only then is it clear which text is that output.
     const streams = isStreamed ? stream !== false : stream === true && params.responseFormat?.type !== 'json';
@@ -65,6 +68,7 @@ export function durableModel(
       },
     });
     expectDurableCall(model.modelId, toModelUsage(stored.usage));
+    changed.noteResponse(stored);
     return stored;
   };
   const wrapStream = async ({

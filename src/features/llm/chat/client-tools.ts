@@ -5,6 +5,8 @@
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { NonRetryableError } from '../../flow/open.ts';
+import { operationsAhead } from '../../flow/run-log.ts';
+import type { ToolCall } from '../tool-step.ts';
 import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';
 
 /** What a page has passed to `addToolOutput`. */
@@ -13,6 +15,22 @@ export type ClientResult = { readonly output: unknown } | { readonly errorText: 
 /** The name of a call's signal. Some models reuse ids, so `occurrence` counts the calls of the turn that have this one. */
 export function clientSignal(toolCallId: string, occurrence: number): string {
   return `client tool ${sha256Hex(JSON.stringify([toolCallId, occurrence])).slice(0, 32)}`;
+}
+
+/** By the `ctx.message` of a run. */
+const runs = new WeakMap<object, ClientTools>();
+
+/** If the page was asked to run a call whose tool has changed or is gone since, returns a function that gets its output. */
+export function replayClientCall(
+  { message }: Pick<AgentContext, 'message'>,
+  { id, isOutdated }: ToolCall,
+): (() => Promise<unknown>) | undefined {
+  const client = runs.get(message);
+  if (isOutdated !== true || client?.wasSent(id) !== true) return undefined;
+  return async () => {
+    const result = await client.result(id);
+    return 'errorText' in result ? `An error occurred while running the tool: ${result.errorText}` : result.output;
+  };
 }
 
 /** The client tools of one run of a turn's handler. */
@@ -25,6 +43,13 @@ export class ClientTools {
 
   constructor(ctx: AgentContext) {
     this.#ctx = ctx;
+    runs.set(ctx.message, this);
+  }
+
+  /** Whether an earlier run has begun to wait for the output of this call. */
+  wasSent(toolCallId: string): boolean {
+    const signal = clientSignal(toolCallId, this.#occurrences.get(toolCallId) ?? 0);
+    return operationsAhead(this.#ctx).some(({ name }) => name === signal);
   }
 
   /** Marks the chunks of client tools. It has to see each chunk of the run. */

@@ -1,5 +1,5 @@
 /** Makes the wrappers that stand in for the application's agents during a run, and for the runner. */
-import type { Model, Runner, RunState } from '@openai/agents';
+import type { Handoff, Model, RunContext, Runner, RunState } from '@openai/agents';
 import type { NamedModel } from './model.ts';
 import { type AnyAgent, inherit, type RunScope, standIn, unwrap } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -10,8 +10,8 @@ export interface Wrapping {
   readonly model: WrapModel;
   /** Makes further changes to a new wrapper. */
   readonly agent?: (wrapper: AnyAgent, original: AnyAgent) => void;
-  /** Is called before the `onHandoff` function of an agent's handoff, and its result after that. */
-  readonly handoff?: (name: string) => () => void;
+  /** Invokes a handoff that may have an `onHandoff` function. */
+  readonly handoff?: (handoff: Handoff, run: RunContext, input: string) => Promise<AnyAgent>;
 }
 
 /** Returns a function that wraps an agent's model and the agents that it hands off to. */
@@ -34,10 +34,8 @@ export function agentWrapper(scope: RunScope, wrapping: Wrapping): (agent: AnyAg
           agentName: handoff.agentName,
           async onInvokeHandoff(...args) {
             // A handoff that is given as a plain agent has no `onHandoff`.
-            const done = original.handoffs.includes(handoff) ? wrapping.handoff?.(handoff.toolName) : undefined;
-            const next = await handoff.onInvokeHandoff(...args);
-            done?.();
-            return wrap(next);
+            const invoke = original.handoffs.includes(handoff) ? wrapping.handoff : undefined;
+            return wrap(await (invoke?.(handoff, ...args) ?? handoff.onInvokeHandoff(...args)));
           },
         }),
       );

@@ -52,14 +52,19 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
   return verdict;
 }
 
+/** The name of the step that stores a verdict. */
+export function guardrailStep({ stage, guardrail }: Refusal, callId: string | undefined): string {
+  const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
+  return callId === undefined ? label : `${label} ${callId.slice(-NAME_CHARS_MAX / 2)}`;
+}
+
 async function askOnce<V extends Verdict>(
   scope: RunScope,
-  { stage, guardrail }: Refusal,
+  refusal: Refusal,
   { context, toolCall }: GuardrailArguments,
   execute: () => Promise<V>,
 ): Promise<V> {
-  const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
-  const name = toolCall === undefined ? label : `${label} ${toolCall.callId.slice(-NAME_CHARS_MAX / 2)}`;
+  const name = guardrailStep(refusal, toolCall?.callId);
   const ask = async (): Promise<V> => storable(await scope.withNestedRuns(execute));
   const stored = await scope.calls.step(name, context.context, async () => {
     const [result] = await Promise.allSettled([ask()]);

@@ -1,10 +1,13 @@
 /**
- * Hooks and `onHandoff` run again on a replay, so they could put another time or random value into the run's context. What they
- * changed the first time is therefore stored in a step, and restored.
+ * Keeps what hooks and `onHandoff` put into the run's context, such as a time or a random value, the same in every replay.
+ * `onHandoff` is a step. The SDK does not await a hook, so that runs again, and what it changed the first time is restored.
  */
 import type { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
+import type { Handoff, RunContext } from '@openai/agents';
+import { hasRefusedOperation } from '../../flow/step-runner.ts';
 import { claimContext, type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
+import { currentStep } from '../durable-calls.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 
 export class HookChanges {
@@ -17,6 +20,41 @@ export class HookChanges {
     this.#scope = scope;
     this.#context = scope.isLegacy ? undefined : context;
     claimContext(context, scope.ctx.message.id);
+  }
+
+  /**
+   * Invokes a handoff as a step. It runs in every replay, like a hook, if no step can stand for it: it uses `ctx`, chooses another
+   * agent or makes a change that cannot be stored, or release 0.4.0 has run it.
+   */
+  async handOff(handoff: Handoff, run: RunContext, input: string): Promise<AnyAgent> {
+    const scope = this.#scope;
+    const name = `handoff ${handoff.toolName.slice(0, 100)}`;
+    const invoke = async (): Promise<AnyAgent> => await handoff.onInvokeHandoff(run, input);
+    let next: AnyAgent | undefined;
+    await this.settled();
+    if (!scope.isLegacy && scope.ctx.patched('skein: handoffs are steps')) {
+      const tracker = new ContextTracker(isReference(run.context) ? run.context : {}, scope.ctx.message.id);
+      const stored = await scope.calls.step(name, undefined, async () => {
+        tracker.begin();
+        const [result] = await Promise.allSettled([scope.withNestedRuns(invoke)]);
+        const isRefused = hasRefusedOperation(currentStep());
+        const ended = endTracking(tracker, isRefused || result.status === 'rejected');
+        if (isRefused) return null;
+        if (result.status === 'rejected') throw result.reason;
+        next = result.value;
+        return { changes: ended?.changes, isRepeated: ended === null || next !== handoff.agent };
+      });
+      if (stored !== null) {
+        next ??= stored.isRepeated ? await invoke() : handoff.agent;
+        if (stored.changes !== undefined) tracker.restore(stored.changes);
+        return next;
+      }
+    }
+    const done = this.track(name);
+    next = await invoke();
+    done();
+    await this.settled();
+    return next;
   }
 
   /** Call before a hook, and call the result after it. */
@@ -51,13 +89,17 @@ export class HookChanges {
   };
 
   async #store(name: string, tracker: ContextTracker): Promise<void> {
-    let changes: ContextChanges | undefined;
-    try {
-      changes = tracker.end(false);
-    } catch {
-      // A change that cannot be stored, such as a new client, is made again by the hook itself.
-    }
+    const changes = endTracking(tracker, false)?.changes;
     const stored = await this.#scope.ctx.step(name, () => changes);
     if (stored !== undefined && !isDeepStrictEqual(stored.edit, changes?.edit)) tracker.restore(stored);
+  }
+}
+
+/** Returns null for a change that cannot be stored, such as a new client. The hook itself has to make that again. */
+function endTracking(tracker: ContextTracker, mayRepeat: boolean): { readonly changes: ContextChanges | undefined } | null {
+  try {
+    return { changes: tracker.end(mayRepeat) };
+  } catch {
+    return null;
   }
 }

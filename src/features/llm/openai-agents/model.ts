@@ -11,6 +11,7 @@ import { runningStep } from '../../flow/step-runner.ts';
 import type { ModelUsage } from '../../flow/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse } from '../retries.ts';
+import { withoutStandIns } from './changed-tools.ts';
 import { plainRun } from './nested-runs.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -48,7 +49,8 @@ const detached = new WeakSet<object>();
 
 /** `before` is awaited before each call. */
 export function durableModel(scope: RunScope, named: NamedModel, before: () => Promise<unknown> | undefined): Model {
-  const call = (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+  const call = (asked: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+    const request = withoutStandIns(asked);
     // A chat may compact the prompts of its own agents, but not those of sub-agents.
     const turn = scope.calls === scope.outerCalls ? scope.calls.turn : undefined;
     if (turn === undefined || typeof request.input === 'string') return send(request, isStreamed);

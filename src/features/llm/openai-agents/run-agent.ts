@@ -6,6 +6,7 @@ import type { RunContext, Runner, RunState } from '@openai/agents';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { asFinal, isFinal } from '../../flow/failures.ts';
 import { Withdrawal } from '../../flow/publisher.ts';
+import { operationsAhead } from '../../flow/run-log.ts';
 import { runningStep } from '../../flow/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { asRefusal } from '../refusal.ts';
@@ -14,6 +15,7 @@ import { errorClasses } from './error-classes.ts';
 import { durableGuardrails } from './guardrails.ts';
 import { holdsText } from './held-text.ts';
 import { HookChanges } from './hooks.ts';
+import { listTools } from './mcp-tools.ts';
 import { durableModel } from './model.ts';
 import { type AnyResult, interceptRuns, plainRun, type RunInput, type RunOptions, type StartRun } from './nested-runs.ts';
 import { runCounted } from './plain-runs.ts';
@@ -88,13 +90,16 @@ async function runDurably(
       tools.showHeld();
       return hooks.settled();
     });
+  // After a deploy, a turn may have further calls of a removed tool, or the model may repeat one.
+  const isResumedTurn = scope.calls.turn !== undefined && operationsAhead(scope.ctx).length > 0;
   const runner = wrapRunner(scope, given, agent, model, {
+    ...(isResumedTurn && { toolNotFoundBehavior: 'return_error_to_model' }),
     inputGuardrails: durableGuardrails(scope, hooks, 'input', given.config.inputGuardrails),
     outputGuardrails: durableGuardrails(scope, hooks, 'output', given.config.outputGuardrails),
   });
   const root = agentWrapper(scope, {
     model,
-    handoff: (name) => hooks.track(`handoff ${name.slice(0, 100)}`),
+    handoff: (handoff, run, input) => hooks.handOff(handoff, run, input),
     agent(wrapper, original) {
       if ('capabilities' in original)
         throw asFinal(
@@ -105,7 +110,12 @@ async function runDurably(
       const isGuarded = wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
       const mayBeJudged = isGuarded && original.toolUseBehavior !== 'run_llm_again';
       wrapper.getAllTools = async (...args) =>
-        (await original.getAllTools(...args)).map((one) => tools.wrap(one, mayBeJudged, options.context.context));
+        tools
+          .withStandIns(await listTools(scope, original, ...args))
+          .map((tool) => tools.wrap(tool, mayBeJudged, options.context.context));
+      // Instructions may quote what a hook has put into the context.
+      wrapper.getSystemPrompt = (run) =>
+        hooks.settled()?.then(() => original.getSystemPrompt(run)) ?? original.getSystemPrompt(run);
       hooks.trackEvents(wrapper);
     },
   })(agent);

@@ -3,6 +3,7 @@ import type { RunContext } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import { warnOnce } from '../durable-calls.ts';
+import { retryOutage } from '../run-setup.ts';
 import { reachableAgents } from './agents.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { isAgentTool } from './tools.ts';
@@ -42,7 +43,8 @@ export class ToolNameCheck {
       ...agent.mcpServers.map((server) => server.listTools()),
       agent.getMcpTools(runContext),
     ]);
-    for (const { name } of (await Promise.all(lists)).flat()) names.add(name).add(name.replaceAll(/[^a-zA-Z0-9]/g, '_'));
+    const listed = await Promise.all(lists).catch((error: unknown) => retryOutage(ctx, options.modelStep, error));
+    for (const { name } of listed.flat()) names.add(name).add(name.replaceAll(/[^a-zA-Z0-9]/g, '_'));
     const unknown = findUnknown();
     if (unknown === undefined) return;
     const known = [...names].join(', ') || 'none';

@@ -10,12 +10,16 @@ import type {
   Tool,
 } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import type { Authorization } from '../../flow/context.ts';
 import { asFinal } from '../../flow/failures.ts';
+import { hasMarker } from '../../flow/run-hooks.ts';
+import { type Decision, operationsAhead } from '../../flow/run-log.ts';
 import { hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
+import type { Refusal } from '../refusal.ts';
+import { defaultReason, notRun } from '../stored-decisions.ts';
 import { refuseInToolStep } from '../tool-step.ts';
-import { askGuardrail } from './guardrails.ts';
+import { hasUnknownField, invokeStored, isStandIn, standInsFor, unknownFieldMarker } from './changed-tools.ts';
+import { askGuardrail, guardrailStep } from './guardrails.ts';
 import type { HookChanges } from './hooks.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -32,7 +36,9 @@ type Details = Parameters<FunctionTool['invoke']>[2];
 interface OpenCall {
   /** What the tool's own `needsApproval` returned. */
   readonly needsApproval: boolean;
-  readonly verdict?: Authorization;
+  /** Whether an earlier run has stored the request or the decision. */
+  readonly isStored?: boolean;
+  readonly verdict?: Decision;
 }
 
 /** Only tools from `asTool()` have an `on` method. */
@@ -57,6 +63,17 @@ export class DurableTools {
     this.#hooks = hooks;
   }
 
+  /** The tools of an agent, and stand-ins for those that it has lost since their calls were stored. */
+  withStandIns(tools: readonly Tool[]): Tool[] {
+    return [
+      ...tools,
+      ...standInsFor(
+        this.#scope,
+        tools.map((tool) => (tool.type === 'function' ? qualifiedName(tool) : tool.name)),
+      ),
+    ];
+  }
+
   /** A tool that runs at the provider is left as it is. `mayBeJudged`: output guardrails may get the output as the answer. */
   wrap(tool: Tool, mayBeJudged: boolean, context: unknown): Tool {
     if (tool.type === 'shell') return tool.shell === undefined ? tool : this.#wrapShell(tool, tool.shell, context);
@@ -73,6 +90,9 @@ export class DurableTools {
       else write();
     };
     const { inputGuardrails = [], outputGuardrails = [] } = tool;
+    // A stand-in only replays verdicts.
+    const isStep = (refusal: Refusal, id: string): boolean =>
+      !isStandIn(tool) || operationsAhead(this.#scope.ctx).some(({ name }) => name === guardrailStep(refusal, id));
     const overrides: Partial<FunctionTool> = {
       needsApproval: (run, input, id = '') => this.#interrupts(tool, run, input, id),
       invoke: async (run, args, details) => {
@@ -84,7 +104,9 @@ export class DurableTools {
         ...guardrail,
         run: async (args) => {
           const refusal = { stage: 'tool-input', guardrail: guardrail.name } as const;
-          const verdict = await askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own));
+          const verdict = await (isStep(refusal, args.toolCall.callId)
+            ? askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own))
+            : guardrail.run(args));
           if (verdict.behavior?.type === 'rejectContent') show(args.toolCall.callId, verdict.behavior.message);
           return verdict;
         },
@@ -93,7 +115,9 @@ export class DurableTools {
         ...guardrail,
         run: async (args) => {
           const refusal = { stage: 'tool-output', guardrail: guardrail.name } as const;
-          const verdict = await askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own));
+          const verdict = await (isStep(refusal, args.toolCall.callId)
+            ? askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own))
+            : guardrail.run(args));
           const behavior = verdict.behavior ?? { type: 'allow' };
           if (behavior.type === 'rejectContent') show(args.toolCall.callId, behavior.message);
           if (behavior.type === 'allow' && index === outputGuardrails.length - 1) show(args.toolCall.callId, args.output);
@@ -159,17 +183,27 @@ export class DurableTools {
   /** Whether a call interrupts the SDK's run: to wait for a person, or to be rejected because the policy denies it. */
   async #interrupts(tool: FunctionTool, run: RunContext, input: unknown, id: string): Promise<boolean> {
     await this.#hooks.settled();
-    const needsApproval = await tool.needsApproval(run, input as never, id);
-    this.#open.set(id, { needsApproval });
+    const call = { id, name: qualifiedName(tool), input };
+    const stored = this.#scope.calls.decisions.find(call);
+    // The person is asked about one call at a time. A call without a decision behind a stored request was waiting for its turn.
+    const isQueued = [...this.#open.values()].some((open) => open.isStored && open.needsApproval && open.verdict === undefined);
+    const isStored = stored !== undefined;
+    this.#open.set(id, { needsApproval: stored?.wasAsked === true, isStored });
+    if (!isStored && hasUnknownField(input, tool.parameters)) this.#scope.ctx.patched(unknownFieldMarker(id));
+    const isNeededNow = stored?.isPreceded !== false && (await tool.needsApproval(run, input as never, id));
+    const needsApproval = stored?.wasAsked ?? (isQueued || isNeededNow);
+    this.#open.set(id, { needsApproval, isStored });
     if (needsApproval || this.#scope.isLegacy) return true;
-    return !(await this.#authorize({ id, name: qualifiedName(tool), input }, false)).allowed;
+    return !(await this.#authorize(call, false)).allowed;
   }
 
-  async #authorize(call: ToolCall, needsApproval: boolean): Promise<Authorization> {
+  async #authorize(call: ToolCall, isNeededNow: boolean): Promise<Decision> {
+    const stored = this.#scope.calls.decisions.find(call);
+    const needsApproval = stored?.wasAsked ?? isNeededNow;
     if (needsApproval) this.#asked.add(call.id);
-    const approval = needsApproval ? `The tool ${call.name} needs approval` : undefined;
-    const verdict = await this.#callsFor(call.id).authorize(call, { approval });
-    this.#open.set(call.id, { needsApproval, verdict });
+    const approval = needsApproval ? defaultReason(call.name) : undefined;
+    const verdict = await this.#callsFor(call.id).authorize(call, { approval }, stored);
+    this.#open.set(call.id, { needsApproval, verdict, isStored: stored !== undefined });
     return verdict;
   }
 
@@ -181,15 +215,29 @@ export class DurableTools {
     // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
     const verdict =
       this.#open.get(id)?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input) }, false));
+    const isStored = this.#open.get(id)?.isStored === true;
     this.#open.delete(id);
     if (!verdict.allowed) return verdict.reason;
-    const call = { id, name: tool.name, input, context: runContext.context, isWithheld: true, isAgent: isAgentTool(tool) };
+    const call = {
+      id,
+      name: tool.name,
+      input,
+      context: runContext.context,
+      isWithheld: true,
+      isAgent: isAgentTool(tool),
+      isOutdated: isStandIn(tool),
+    };
     try {
       return await this.#callsFor(id).tool(call, details?.signal, async (signal) => {
+        const dropsApproved = isStored && hasUnknownField(verdict.approved?.input, tool.parameters);
+        if (dropsApproved && !hasMarker(this.#scope.ctx, unknownFieldMarker(id))) return notRun(tool.name, 'changed');
         const own = copyWith(details ?? {}, signal ? { signal } : {});
         const invoke = (): Promise<unknown> => invokeFunctionTool({ tool, runContext, input, details: own });
         try {
-          return await this.#scope.withNestedRuns(invoke, call.isAgent ? tool.name : undefined);
+          return await this.#scope.withNestedRuns(
+            isStored ? () => invokeStored(tool, own, invoke) : invoke,
+            call.isAgent ? tool.name : undefined,
+          );
         } finally {
           failIfRefused(tool.name);
         }

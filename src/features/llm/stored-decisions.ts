@@ -1,0 +1,147 @@
+/**
+ * Finds what an earlier run of the handler has decided about a tool call, so that newer code does not decide it again.
+ *
+ * A decision is the operation `authorize TOOL #KEY`, followed by `[call N]` if the tool has asked for approval. Release 0.4.0 named
+ * it `authorize TOOL HASH`, after the parsed input and the reason for the approval, both of which a deploy can change.
+ */
+import { sha256Hex } from '../../core/kernel/index.ts';
+import { currentBranch } from '../flow/call-sites.ts';
+import type { AgentContext } from '../flow/context.ts';
+import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
+import { authorizationName, contextItems, operationsAhead } from '../flow/run-log.ts';
+import { toJson, type ToolCall } from './tool-step.ts';
+
+const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;
+const REASON_CHARS_MAX = 400;
+
+export interface StoredDecision {
+  /** The name of the operation. */
+  readonly name: string;
+  /** Whether the tool has asked for approval, and under which number. */
+  readonly wasAsked: boolean;
+  readonly tag?: string | undefined;
+  /** Set if it may be about other input than the call has now. */
+  readonly isUnverified?: boolean;
+  /** Whether other operations come first. They may be steps of `needsApproval`, which a replay has to start again. */
+  readonly isPreceded: boolean;
+}
+
+type Context = Pick<AgentContext, 'message'> & Partial<Pick<AgentContext, 'idempotencyKey'>>;
+
+/** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
+const authorizations = new WeakMap<object, number>();
+
+export class StoredDecisions {
+  readonly #ctx: Context;
+
+  constructor(ctx: Context) {
+    this.#ctx = ctx;
+  }
+
+  /** The tools of the decisions that this run has yet to replay. */
+  get tools(): Set<string> {
+    return new Set(operationsAhead(this.#ctx).flatMap((logged) => parseName(logged)?.tool ?? []));
+  }
+
+  /** Whether an earlier run has gone on to further calls in this branch. */
+  get hasMovedOn(): boolean {
+    return this.#nextCall() !== undefined;
+  }
+
+  /** Counts an authorization, and returns what tells it from the others of the message. */
+  nextTag(): string {
+    const number = (authorizations.get(this.#ctx) ?? 0) + 1;
+    authorizations.set(this.#ctx, number);
+    return this.#tag(number);
+  }
+
+  /** The decision about exactly this call. `approval` is the reason that release 0.4.0 may have stored with it. */
+  find(call: ToolCall, approval: string = defaultReason(call.name)): StoredDecision | undefined {
+    const ahead = operationsAhead(this.#ctx);
+    const decisions = ahead.filter((logged) => parseName(logged) !== undefined);
+    const own = decisions.filter((logged) => parseName(logged)!.tool === call.name);
+    if (own.length === 0) return undefined;
+    const key = callKey(call);
+    const hasHashes = own.some((logged) => parseName(logged)!.key === undefined);
+    const hashed = hasHashes ? this.#hashedNames(call, approval, decisions.length) : undefined;
+    const matches = own.filter((logged) => parseName(logged)!.key === key || hashed?.has(logged.name));
+    const found = this.#inBranch(matches)[0] ?? matches[0];
+    if (found === undefined) return undefined;
+    const tag = parseName(found)!.tag ?? hashed?.get(found.name);
+    const isPreceded = ahead.some((logged) => logged.at < found.at && parseName(logged) === undefined);
+    return { name: found.name, wasAsked: tag !== undefined, tag, isPreceded };
+  }
+
+  /** The next decision, if release 0.4.0 has stored it for this tool. Only for an SDK that decides one call after the other. */
+  findNext(tool: string): StoredDecision | undefined {
+    const next = this.#nextCall();
+    if (next === undefined || !isHashed(next, tool)) return undefined;
+    return { name: next.name, wasAsked: next.endedWith !== 'nothing', isUnverified: true, isPreceded: false };
+  }
+
+  /** Whether release 0.4.0 has stored a decision about this tool before the next model call. */
+  hasHashed(tool: string): boolean {
+    return operationsAhead(this.#ctx).find((logged) => logged.name === 'model' || isHashed(logged, tool))?.kind === 'call';
+  }
+
+  /** The names that release 0.4.0 can have given to the decision, each with its tag. */
+  #hashedNames({ name: tool, input }: ToolCall, reason: string, count: number): Map<string, string | undefined> {
+    const data = { tool, input: toJson(input) };
+    const names = new Map<string, string | undefined>([[authorizationName(tool, data), undefined]]);
+    for (let number = (authorizations.get(this.#ctx) ?? 0) + count; number > 0; number--) {
+      const tag = this.#tag(number);
+      names.set(authorizationName(tool, { ...data, approval: taggedReason(reason, tag) }), tag);
+    }
+    return names;
+  }
+
+  #nextCall(): LoggedOperation | undefined {
+    return this.#inBranch(operationsAhead(this.#ctx)).find((logged) => logged.name === 'model' || parseName(logged));
+  }
+
+  #inBranch(operations: LoggedOperation[]): LoggedOperation[] {
+    if (operations.length === 0 || contextItems.has(this.#ctx)) return operations;
+    const branch = currentBranch() ?? '';
+    return operations.filter((logged) => (isNumbered(logged) ? '' : logged.branch) === branch);
+  }
+
+  /** The items of `ctx.map` count separately, and their idempotency keys end with what tells them apart. */
+  #tag(number: number): string {
+    return `${number}${/\/k([^/]+)$/.exec(this.#ctx.idempotencyKey ?? '')?.[1]?.replace(/^/, '-') ?? ''}`;
+  }
+}
+
+/** The name for a new decision. `tag` is given if the tool asks for approval. */
+export function decisionName(call: ToolCall, tag: string | undefined): string {
+  return `authorize ${call.name} #${callKey(call)}${tag === undefined ? '' : ` [call ${tag}]`}`;
+}
+
+export function defaultReason(tool: string): string {
+  return `The tool ${tool} needs approval`;
+}
+
+/** The reason of an approval request. */
+export function taggedReason(reason: string, tag: string): string {
+  const shortened = reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}…` : reason;
+  return `${shortened.toWellFormed()} [call ${tag}]`;
+}
+
+/** What the model is told about a stored call that the current code cannot run. */
+export function notRun(tool: string, cause: 'gone' | 'changed'): string {
+  const reason = cause === 'gone' ? 'it is no longer available' : 'it has changed and no longer accepts this input';
+  return `The tool ${tool} did not run, because ${reason}.`;
+}
+
+/** Providers repeat ids, so the key covers the model's arguments too. Equal calls take their decisions in order. */
+function callKey({ id, input, modelInput }: ToolCall): string {
+  return sha256Hex(JSON.stringify([id, modelInput ?? toJson(input)])).slice(0, 16);
+}
+
+function parseName({ kind, name }: LoggedOperation): Partial<Record<'tool' | 'key' | 'tag', string>> | undefined {
+  return kind === 'call' ? NAME.exec(name)?.groups : undefined;
+}
+
+function isHashed(logged: LoggedOperation, tool: string): boolean {
+  const parsed = parseName(logged);
+  return parsed?.tool === tool && parsed.key === undefined;
+}

@@ -1,0 +1,219 @@
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import * as openai from '@openai/agents';
+import * as aiSdk from 'skein/ai-sdk';
+import { fleet } from 'skein/fleet';
+import * as openaiAgents from 'skein/openai-agents';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { replayFlow } from '../../../src/features/flow/index.ts';
+import { newHome, opened } from '../fleet/running-fleets.ts';
+import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { CASES, deployed, leaveWaiting, RELEASE_CASES } from './deploys.ts';
+import { modelServer } from './model-server.ts';
+import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
+
+const RELEASE = '94bb19b79402';
+const CHECKOUT = join(import.meta.dirname, '../../..');
+const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;
+
+const results = ({ messages }) => messages.filter(({ role }) => role === 'tool').map(({ content }) => content);
+const shop = (agent, home) => opened(fleet({ name: 'shop', agents: [agent] }), home && { home });
+
+/** Its last call fails once, so that the turn is replayed a second time. The AI SDK gets the same id for every call. */
+function desk() {
+  const refused = new Set();
+  return (body) => {
+    const offered = (body.tools ?? []).map((tool) => tool.function.name);
+    if (offered.includes('transfer_to_desk')) return { calls: [['transfer_to_desk', {}]] };
+    const question = JSON.stringify(body.messages.find(({ role }) => role === 'user').content);
+    const told = results(body).filter((text) => !text.includes('assistant'));
+    const next = ['lookup', 'refund'][told.length];
+    if (next !== undefined) return { calls: [[next, { order: 'A' }, question.includes('"ai-') ? 'same' : undefined]] };
+    if (refused.has(question)) return { text: JSON.stringify({ told, offered }) };
+    refused.add(question);
+    return { status: 429 };
+  };
+}
+
+async function underRelease(home, url) {
+  const release = newHome();
+  execFileSync('sh', ['-c', `git archive ${RELEASE} src package.json | tar -x -C "$0"`, release], { cwd: CHECKOUT });
+  symlinkSync(join(CHECKOUT, 'node_modules'), join(release, 'node_modules'));
+  for (const file of ['deploys.ts', 'sdks.ts']) cpSync(join(import.meta.dirname, file), join(release, file));
+  const args = ['--conditions=skein-source', 'deploys.ts', home, url];
+  return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: release })).stdout);
+}
+
+async function expectContinued(start, cases) {
+  const { url } = await modelServer(desk());
+  const home = newHome();
+  const ids = await start(home, url, cases);
+  const ran = [];
+  const { app, agents } = await deployed(home, url, 'after', ran);
+  onTestFinished(() => app.close());
+  expect.soft((await replayFlow({ home, name: 'shop', agents })).failing).toBeUndefined();
+  for (const { id } of await app.approvals()) await app.approve(id);
+  for (const { name, before, after, input, told, lookups = 1 } of cases) {
+    const answer = await app.result(ids[name], { timeoutMs: 30_000 }).then(JSON.parse, (error) => error.message);
+    expect.soft(answer, name).toEqual({
+      told: [expect.stringContaining(lookups === 1 ? 'lookup done' : 'not'), expect.stringContaining(told ?? 'refund done')],
+      offered:
+        after?.activeTools ?? ['lookup', 'refund', ...(after?.repay ? ['repay'] : [])].filter((tool) => after?.[tool] !== null),
+    });
+    const steps = (after?.steps ?? []).filter((step) => !before?.steps.includes(step)).map((step) => [name, step]);
+    const refunds = told === undefined ? [[name, 'refund', { order: 'A', ...input }]] : [];
+    expect
+      .soft(
+        ran.filter(([agent]) => agent === name),
+        name,
+      )
+      .toEqual([...steps, ...refunds]);
+    const chunks = (await Array.fromAsync(app.stream(ids[name]))).flatMap(({ data }) => data ?? []);
+    const request = chunks.findIndex(({ type, isAutomatic }) => type === 'tool-approval-request' && !isAutomatic);
+    expect
+      .soft(
+        chunks.slice(request + 1).filter(({ type }) => type?.startsWith('tool-')),
+        name,
+      )
+      .toMatchObject([
+        { approvalId: chunks[request].approvalId, approved: true },
+        { type: expect.stringContaining('tool-output-') },
+      ]);
+  }
+}
+
+it('a turn that waits for approval continues after each kind of deploy', () => expectContinued(leaveWaiting, CASES));
+
+it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues after them too', () =>
+  expectContinued(underRelease, RELEASE_CASES),
+);
+
+describe.each(SDKS)('with $name', ({ chatAgent }) => {
+  it.each([
+    ['no longer need approval', { refund: { execute: ({ order }) => order }, repay: { execute: ({ order }) => order } }, /^A,B$/],
+    ['are gone', {}, /did not run.*,.*repay/],
+  ])('two calls of one response continue when their tools %s', async (_, after, answer) => {
+    const calls = [
+      ['refund', { order: 'A' }],
+      ['repay', { order: 'B' }],
+    ];
+    const { url } = await modelServer((body, number) =>
+      number === 1
+        ? { calls }
+        : {
+            text: results(body)
+              .toSorted((a, b) => a.includes('repay') - b.includes('repay'))
+              .join(),
+          },
+    );
+    const home = newHome();
+    const tool = { needsApproval: true, execute: () => 'old' };
+    const support = chatAgent(url, { refund: tool, repay: tool });
+    const old = await shop(support, home);
+    const { id } = await old.send(support.contract, { chat: 'a', text: 'both' });
+    await eventually(() => old.approvals()).toHaveLength(1);
+    await old.close();
+    const app = await shop(chatAgent(url, after), home);
+    await eventually(async () => {
+      for (const request of await app.approvals()) await app.approve(request.id);
+      return await app.result(id, { timeoutMs: 200 });
+    }).toMatch(answer);
+  });
+
+  it('a page continues after a tool that it has run was removed', async () => {
+    const { url } = await modelServer((body, number) =>
+      number < 3 ? { calls: [[number === 1 ? 'locate' : 'refund', { order: 'A' }]] } : { text: results(body).join() },
+    );
+    const home = newHome();
+    const refund = { needsApproval: true, execute: () => 'refunded' };
+    const old = await shop(chatAgent(url, { locate: { isClient: true }, refund }), home);
+    const first = await site(old).page('a', {
+      onToolCall: ({ toolCall: { toolName: tool, toolCallId } }) =>
+        void (tool === 'locate' && first.addToolOutput({ tool, toolCallId, output: 'Leeds' })),
+    });
+    await first.sendMessage({ text: 'refund A' });
+    await eventually(() => [first.status, lines(first.messages)[1]]).toEqual(['ready', '<output-available><approval-requested>']);
+    await old.close();
+    const chat = await site(await shop(chatAgent(url, { refund }), home)).page('a', { messages: first.messages });
+    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
+    await eventually(() => lines(chat.messages)[1]).toBe('<output-available><output-available>Leeds,refunded');
+  });
+
+  it('an approved call runs although the model has added a field that the tool never had', async () => {
+    const calls = [['refund', { order: 'A', mood: 'calm' }]];
+    const { url } = await modelServer((body, number) => (number === 1 ? { calls } : { text: results(body).join() }));
+    const support = chatAgent(url, { refund: { needsApproval: true, execute: () => 'refunded' } });
+    const home = newHome();
+    const old = await shop(support, home);
+    const { id } = await old.send(support.contract, { chat: 'a', text: 'refund' });
+    await eventually(() => old.approvals()).toHaveLength(1);
+    await old.close();
+    const app = await shop(support, home);
+    await app.approve((await app.approvals())[0].id);
+    expect(await app.result(id)).toBe('refunded');
+  });
+
+  it('a page gets no reset for a call that failed before its first token', async () => {
+    const { url } = await modelServer((_, number) => (number === 1 ? { status: 429 } : { text: 'Friday' }));
+    const { request } = site(await shop(chatAgent(url, {}, { modelStep: QUICK })));
+    const response = await request('a', '', {
+      id: 'main',
+      message: { id: 'm', role: 'user', parts: [{ type: 'text', text: 'When?' }] },
+    });
+    expect((await response.text()).match(/\w+-step|Friday/g)).toEqual(['start-step', 'Friday', 'finish-step']);
+  });
+});
+
+it('two calls with one id in one response keep their own inputs across a deploy', async () => {
+  const calls = ['A', 'B'].map((order) => ['refund', { order }, 'same']);
+  const { url } = await modelServer((_, number) => (number === 1 ? { calls } : { text: 'Done' }));
+  const ran = [];
+  const define = (unit) => {
+    const inputSchema = z.object({ order: z.string(), unit: z.string().default(unit) });
+    return aiSdk.chatAgent('support', {
+      model: aiModel(url),
+      tools: { refund: { inputSchema, needsApproval: true, execute: (input) => ran.push(input) } },
+    });
+  };
+  const home = newHome();
+  const old = await shop(define('usd'), home);
+  const { id } = await old.send(define('usd').contract, { chat: 'a', text: 'both' });
+  await eventually(() => old.approvals()).toHaveLength(1);
+  await old.close();
+  const app = await shop(define('eur'), home);
+  const seen = [
+    { order: 'A', unit: 'usd' },
+    { order: 'B', unit: 'eur' },
+  ];
+  for (const input of seen) {
+    await eventually(() => app.approvals()).toMatchObject([{ data: { input } }]);
+    await app.approve((await app.approvals())[0].id);
+  }
+  await app.result(id);
+  expect(new Set(ran)).toEqual(new Set(seen));
+});
+
+it.each(['a counter', 'ctx.step'])(
+  "the next agent's instructions keep what onHandoff took from %s, across a 429",
+  async (source) => {
+    const replies = [{ calls: [['transfer_to_billing', {}]] }, { status: 429 }];
+    const { url } = await modelServer(({ messages }, number) => replies[number - 1] ?? { text: messages[0].content });
+    let tickets = 0;
+    const billing = new openai.Agent({
+      name: 'billing',
+      model: 'small',
+      instructions: ({ context }) => `Ticket ${context.ticket}`,
+    });
+    const triage = (_, ctx) => {
+      const onHandoff = async ({ context }) =>
+        (context.ticket = source === 'ctx.step' ? await ctx.step('ticket', () => ++tickets) : ++tickets);
+      return new openai.Agent({ name: 'triage', model: 'small', handoffs: [openai.handoff(billing, { onHandoff })] });
+    };
+    const support = openaiAgents.chatAgent('support', triage, { runner: openaiRunner(url) });
+    expect(await (await shop(support)).call(support.contract, { chat: 'a', text: 'hello' })).toBe('Ticket 1');
+    expect(tickets).toBe(1);
+  },
+);
