@@ -202,8 +202,8 @@ test.each([
       'fleet.ts': fleetOf("import 'server-only';\nimport { user } from 'auth';", 'user'),
     },
   });
-  await documentOf(project, 'skein up --check');
   const running = await up(project);
   expect(await ask(project)).toBe('ada');
   await running.stop();
+  await documentOf(project, 'skein up --check');
 });
