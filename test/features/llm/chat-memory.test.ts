@@ -1,4 +1,5 @@
 import * as openai from '@openai/agents';
+import { chatStore } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { chatAgent } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
@@ -182,15 +183,15 @@ it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches 
 });
 
 it.each([
-  ['was erased', {}, (app) => app.forgetUser('a')],
-  ['has expired', { keepResultsMs: 500 }, () => {}],
-])('a repeated message whose turn %s gets 410', async (_, options, remove) => {
+  ['was erased', (app) => app.forgetUser('a')],
+  ['was deleted', (app) => chatStore(app, 'support').delete('a', 'main')],
+])('a repeated message whose turn %s gets 410', async (_, remove) => {
   const { url, requests } = await modelServer();
-  const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})], ...options }));
+  const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})] }));
   const post = async (id) => {
     const message = { id, role: 'user', parts: [{ type: 'text', text: 'hello' }] };
     const response = await site(app).request('a', '', { id: 'main', message });
-    return [response.status, await response.text().catch(() => '')]; // the turn may expire while it is read
+    return [response.status, await response.text()];
   };
   await post('m1');
   await remove(app);

@@ -9,6 +9,7 @@ import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { claimForAll } from '../context-changes.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
+import { prepareTurn } from '../run-setup.ts';
 import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
 import { durable, durableTurn, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
@@ -41,7 +42,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
     userItem: userMessage,
     async answer({ history: messages, message, ctx, options: own, hooks, client }) {
       const given = (typeof settings === 'function'
-        ? await settings(message, ctx)
+        ? await prepareTurn(ctx, own.modelStep, () => settings(message, ctx))
         : settings) as unknown as ToolLoopAgentSettings;
       const complete = client === undefined ? given : withClientTools(given, client);
       const callModel: TurnHooks['callModel'] = (prompt, send) =>

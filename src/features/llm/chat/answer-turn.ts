@@ -144,7 +144,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
     ({ text } = answer);
     if (options.stream === false && ctx.patched('skein: whole answer')) void ctx.write(text);
     await writeMetadata(ctx, chat, { message, ...answer });
-    await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options);
+    const learned = await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options, turns.at(-2));
+    if (learned !== undefined) turns[newest] = { ...turns[newest]!, learned };
   } catch (error) {
     const refusal = findRefusal(error);
     if (refusal === undefined) {

@@ -5,6 +5,7 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { awaitedSignals, type Conversation } from './conversation.ts';
+import { forInstalledPage } from './page-protocol.ts';
 import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
 
 const KEEP_ALIVE_MS = 15_000;
@@ -40,7 +41,7 @@ export interface PostedOutputs {
 export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
   const closed = new AbortController();
   const batches = (isEnded ? endedTurn : liveTurn)(conversation, reading, closed.signal);
-  const read = eventReader(batches);
+  const read = eventReader(forInstalledPage(batches));
   let keepAlive: NodeJS.Timeout;
   const close = (): void => {
     clearInterval(keepAlive);

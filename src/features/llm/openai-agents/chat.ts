@@ -8,6 +8,7 @@ import type { Extractor } from '../chat/memory.ts';
 import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { claimForAll } from '../context-changes.ts';
+import { prepareTurn } from '../run-setup.ts';
 import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
 import { holdsText, withoutText, writeHeldText } from './held-text.ts';
@@ -40,7 +41,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
     format: HISTORY,
     userItem,
     async answer({ history, message, ctx, options: { clientTools = [], ...own }, hooks: givenHooks, client }) {
-      const given = typeof agent === 'function' ? await agent(message, ctx) : agent;
+      const given = typeof agent === 'function' ? await prepareTurn(ctx, own.modelStep, () => agent(message, ctx)) : agent;
       if (typeof agent === 'function') allowMissingTools(ctx);
       for (const tool of clientTools) client?.names.add(tool);
       const hooks = client === undefined ? givenHooks : withClientTools(givenHooks, client);
@@ -76,6 +77,8 @@ function extractorOf(ctx: AgentContext, chat: AnyAgent, { runner: config = {} }:
       const model = (given ?? chat.model) as string | Model;
       const outputType = { type: 'json_schema', name: 'facts', strict: true, schema } as JsonSchemaDefinition;
       const agent = new (sdk().Agent)({ name: 'memory', instructions, outputType, ...(model !== '' && { model }) });
+      // The SDK's parser accepts nothing around the JSON, such as a code fence.
+      agent.processFinalOutput = (text) => text;
       return (await durableRun(ctx, agent, prompt, { ...options, runner, maxTurns: 1 })).finalOutput;
     };
 }
