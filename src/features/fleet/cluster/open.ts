@@ -27,7 +27,7 @@ import { applicationMethods, serveTokens, tokenMethods } from '../users/methods.
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
-import { findUnsupportedAgent } from './feature-switch.ts';
+import { findUnsupportedAgent, findUnsupportedChat } from './feature-switch.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -70,6 +70,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     throw new SkeinError(
       'unsupported',
       `${unsupported}, but the fleet ${name} still has a node with an earlier version of Skein: upgrade every node first, and then deploy this change`,
+    );
+  }
+  const chat = findUnsupportedChat(node.view, definition.agents);
+  if (chat !== undefined) {
+    await node.close();
+    throw new SkeinError(
+      'unsupported',
+      `the fleet ${name} still has a node with an earlier version of Skein, which would lose turns of the chat agent ${chat}: stop every earlier node, and then start this one`,
     );
   }
   const plugins: NodePlugin[] = [];

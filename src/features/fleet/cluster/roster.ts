@@ -22,6 +22,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  * - `shard-instances`: the table `instances`, permits that name an instance, and the messages of scalers.
  * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
+ * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
  */
 export const FEATURES = [
   'user-addresses',
@@ -36,6 +37,7 @@ export const FEATURES = [
   'refused-outputs',
   'shard-instances',
   'people',
+  'stored-chats',
 ] as const;
 
 /** The fields of its row that a node writes itself. */
