@@ -25,19 +25,31 @@ export async function findByChosenId(lookup: IdLookup, name: string, user: strin
     const own = await lookup.byName(name, user, user);
     return own.length > 0 ? own : lookup.byName(name, undefined, user);
   }
-  let found = await lookup.byName(name, undefined, undefined);
+  const common = await lookup.byName(name, undefined, undefined);
+  let found = hasExpired(common) ? [] : common;
+  // An expired turn counts only if no message holds the id, and no other user has such a turn.
+  const expired = new Map(hasExpired(common) ? [[common[0]!.user, common]] : []);
   /* oxlint-disable no-await-in-loop -- it ends at the second message */
   for (let after = lookup.hasUsers ? '' : undefined; after !== undefined;) {
     const positions = await lookup.search({ name: NAME_ATTRIBUTE, value: name, after, limit: PAGE });
     for (const id of new Set(positions.map((position) => position.split('/')[1]!))) {
       const parts = id === found[0]?.id ? [] : await lookup.byId(id);
+      if (hasExpired(parts)) {
+        if (!expired.has(parts[0]!.user)) expired.set(parts[0]!.user, parts);
+        continue;
+      }
       if (parts.length > 0 && found.length > 0) throw ambiguousId(name);
       if (parts.length > 0) found = parts;
     }
     after = positions[PAGE - 1];
   }
   /* oxlint-enable no-await-in-loop */
-  return found;
+  return found.length === 0 && expired.size === 1 ? [...expired.values()][0]! : found;
+}
+
+/** Whether all that is left of a message is a chat's turn. */
+export function hasExpired(parts: readonly MessagePart[]): boolean {
+  return parts.length > 0 && parts.every(({ isExpired }) => isExpired === true);
 }
 
 /**

@@ -76,6 +76,8 @@ import { type ChooseAddress, requireUser, UserAddresses, userOfInput } from './u
 import { UserBlobs } from './user-blobs.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { type Charge, ChargeIntent } from './core/budgets.ts';
+import { hasThreads } from './core/threads.ts';
+import { latestId } from './reused-ids.ts';
 import { sliceAnswer } from './thread-queries.ts';
 import { ThreadReader } from './thread-reader.ts';
 
@@ -162,8 +164,9 @@ export class FlowClient {
    * the host knows which requests are waiting.
    */
   readonly access: Omit<MessageAccess, 'approvals'> = {
-    parts: (id, user) =>
+    parts: (id, user, isLatest) =>
       this.guard(async () => {
+        if (isLatest === true) return this.#latestParts(id, user, user);
         const parts = isId(id) ? await readParts(this.#port, id, user) : [];
         return parts.length > 0 ? parts : findByChosenId(this.ids, id, user);
       }),
@@ -189,6 +192,7 @@ export class FlowClient {
   readonly #addresses: UserAddresses;
   readonly ids: IdLookup;
   readonly #hasUsers: boolean;
+  readonly #hasChats: boolean;
   /** By chosen id: the last send or lookup in progress. A lookup waits for it, so that signals follow their message, in order. */
   readonly #lastUse = new Map<string, Promise<unknown>>();
   /** The `reject` function of each pending call. */
@@ -210,13 +214,20 @@ export class FlowClient {
     onOutput: ((output: NumberedOutput) => void) | undefined,
     { address, cluster }: ClientPlace,
   ) {
-    this.#addresses = new UserAddresses(port, address, () => cluster?.hasUserAddresses() ?? true);
+    this.#hasChats = plan.agents.some(hasThreads);
+    const findParts: MessageAccess['parts'] = (id, user) => cluster?.parts(id, user) ?? readParts(port, id, user);
+    this.#addresses = new UserAddresses(
+      port,
+      address,
+      () => cluster?.hasUserAddresses() ?? true,
+      this.#hasChats ? findParts : null,
+    );
     this.#hasUsers = namesUsers(plan);
     this.ids = {
       byId: (id) => readParts(port, id),
       // A partition knows only its own messages, so a cluster's router resolves the ids of users.
       byName: async (name, scope, owner) =>
-        cluster !== undefined && scope !== undefined ? [] : readParts(port, deriveMessageId(name, 0, scope), owner),
+        cluster !== undefined && scope !== undefined ? [] : this.#latestParts(deriveMessageId(name, 0, scope), scope, owner),
       search: (query) => searchAttribute(port, query),
       hasUsers: this.#hasUsers && cluster === undefined,
     };
@@ -483,6 +494,11 @@ export class FlowClient {
         (await readParts(this.#port, deriveMessageId(name)))[0]?.id ?? null;
       return withMessageId(given, resolve, use);
     });
+  }
+
+  async #latestParts(derived: string, scope: string | undefined, owner: string | undefined): ReturnType<typeof readParts> {
+    const latest = this.#hasChats && scope !== undefined ? await latestId(this.#port, derived, scope) : undefined;
+    return readParts(this.#port, latest ?? derived, owner);
   }
 
   /** Looks up a chosen id after the sends and lookups that were started before. */

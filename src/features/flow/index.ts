@@ -116,7 +116,8 @@ export {
   requireInputContract,
   idempotencyKeyForName,
 } from './client.ts';
-export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
+export { ambiguousId, findByChosenId, findRecipient, hasExpired, type IdLookup, signalSender } from './chosen-ids.ts';
+export { idStem } from './reused-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { type WaitingSend, WaitingSends } from './admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';

@@ -37,6 +37,8 @@ export interface MessagePart {
   readonly error?: StoredError | undefined;
   /** Whether it is a retried dead letter that has not started again yet. */
   readonly isResuming?: boolean;
+  /** Set for a chat's turn that has outlived its result, and so no longer holds its chosen id. */
+  readonly isExpired?: boolean | undefined;
 }
 
 export interface PartAddress extends Pick<MessagePart, 'id' | 'agent' | 'partition'> {}
@@ -60,9 +62,10 @@ export interface AttributeQuery {
 export interface MessageAccess {
   /**
    * The parts of the message with this id or chosen id. Empty if the message is unknown, or is not of `user`, a `userKey`. Without
-   * a user, rejects with the code `ambiguous` if several messages have that chosen id.
+   * a user, rejects with the code `ambiguous` if several messages have that chosen id. With `isLatest`, a derived id stands for
+   * the user's last message with its chosen id (see `reused-ids.ts`).
    */
-  parts(id: string, user?: string): Promise<readonly MessagePart[]>;
+  parts(id: string, user?: string, isLatest?: boolean): Promise<readonly MessagePart[]>;
   /** See `IdLookup`. It is present in the fleet's own process. */
   byName?(name: string, scope: string | undefined, owner: string | undefined): Promise<readonly MessagePart[]>;
   /**

@@ -57,7 +57,10 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   }
   for (const [agent, value] of views) {
     const view = value as unknown as EndedView;
-    if (!agent.includes('/')) add(agent, { ...endedFields(view), type: view.type }, view);
+    if (agent.includes('/')) continue;
+    // A completed turn of Skein 0.4.0 is kept without a `thread`.
+    const isExpired = view.name !== undefined && results.size === 0 && (view.thread !== undefined || view.error === undefined);
+    add(agent, { ...endedFields(view), type: view.type, ...(isExpired && { isExpired }) }, view);
   }
   for (const { agent, view, remote, ...fields } of open)
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);

@@ -6,13 +6,15 @@
  * same user's. In a cluster, all inputs keep it until every node supports namespaces, because a partition can move to any node.
  */
 import { flow as contracts, host } from '../../core/contracts/index.ts';
-import { InvalidDataError, type Json, SkeinError } from '../../core/kernel/index.ts';
+import { type Id, InvalidDataError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../core/protocol/index.ts';
-import { FLOW_ACTOR, isReceiptForOther, namedUser, receiptAnswer } from './core/index.ts';
+import { hasExpired } from './chosen-ids.ts';
+import { FLOW_ACTOR, isReceiptForOther, namedUser, receiptAnswer, threadMode } from './core/index.ts';
 import type { Input } from './input.ts';
-import type { MessagePart } from './message-access.ts';
+import type { MessageAccess, MessagePart } from './message-access.ts';
 import { isIndexedUnder, readParts } from './message-parts.ts';
 import type { FlowPort } from './port.ts';
+import { latestId, nextId } from './reused-ids.ts';
 import { deriveMessageId } from './send-options.ts';
 
 export interface Address extends Pick<Input, 'id' | 'idempotencyKey'> {
@@ -27,12 +29,15 @@ export class UserAddresses {
   readonly #port: FlowPort;
   readonly #hostAddress: string;
   readonly #isSupported: () => boolean;
+  /** Reads a message in any partition. Null if the flow has no chats. */
+  readonly #findParts: MessageAccess['parts'] | null;
   #wasSupported: boolean | null = null;
   readonly #sending = new Set<Promise<unknown>>();
   /** Resolves when the inputs from before the last change of `isSupported` are stored, so that their repeats find them. */
   #switched: Promise<unknown> | null = null;
 
-  constructor(port: FlowPort, hostAddress: string, isSupported: () => boolean) {
+  constructor(port: FlowPort, hostAddress: string, isSupported: () => boolean, findParts: MessageAccess['parts'] | null) {
+    this.#findParts = findParts;
     this.#port = port;
     this.#hostAddress = hostAddress;
     this.#isSupported = isSupported;
@@ -69,10 +74,11 @@ export class UserAddresses {
   async #lookUp(contract: Contract, input: Input, user: string, isSupported: boolean): Promise<ChooseAddress> {
     const [port, name] = [this.#port, input.options?.name];
     const common = { id: input.id, idempotencyKey: scopeKey(input.idempotencyKey, undefined) };
-    const id =
+    const derived =
       name === undefined || input.isIdCommon === true
         ? input.id
         : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
+    const id = name === undefined || this.#findParts === null ? derived : await this.#avoidTurns(contract, derived, user);
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
     const [commonReceipt, scopedReceipt, commonParts, scopedParts] = await Promise.all([
       this.#receipt(contract, common.idempotencyKey),
@@ -90,7 +96,10 @@ export class UserAddresses {
         receipt.includes(' ') &&
         !isReceiptForOther(receipt, input.type, stored);
       const keepsKey = commonReceipt !== null && (ownsKey || isRepeat(commonReceipt));
-      const keepsId = ownsId || (commonParts ?? []).some(({ checksum }) => isRepeat(`${common.id} ${checksum}`));
+      const keepsId =
+        hasCommonId &&
+        !hasExpired(commonParts) &&
+        (ownsId || commonParts.some(({ checksum }) => isRepeat(`${common.id} ${checksum}`)));
       if (isSupported || scopedReceipt !== null || (scopedParts?.length ?? 0) > 0)
         return {
           idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
@@ -100,6 +109,16 @@ export class UserAddresses {
         throw notUpgraded(`a ${input.type} was not sent, because a message of another user has its id or idempotency key`);
       return { ...common, parts: commonParts };
     };
+  }
+
+  /** The id of the message that holds a chosen id, or else one that no stored turn has. */
+  async #avoidTurns(contract: Contract, derived: Id, user: string): Promise<Id> {
+    const latest = await latestId(this.#port, derived, user);
+    if (latest === undefined) return derived;
+    const parts = await readParts(this.#port, latest);
+    if (parts.length > 0 && !hasExpired(parts)) return latest;
+    const mayBeTurn = threadMode(contract) !== undefined || hasExpired(await this.#findParts!(latest, user));
+    return mayBeTurn ? nextId(derived, latest) : latest;
   }
 
   async #isOwner(user: string, id: string): Promise<boolean> {

@@ -5,7 +5,11 @@ import { brotliDecompressSync } from 'node:zlib';
 import { validateUIMessages } from 'ai';
 import { chatStore } from 'skein/ai-sdk';
 import { connectFleet, fleet } from 'skein/fleet';
-import { describe, expect, it } from 'vitest';
+import { simulateFleet } from 'skein/testing';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { userView } from '../../../src/features/flow/index.ts';
+import { owningPartition, privateKey } from '../../../src/features/flow/core/index.ts';
+import { openPartitions } from '../fleet/partition/partitions.ts';
 import { runCli } from '../fleet/places.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { eventually, lines, site } from './chat-client.ts';
@@ -88,4 +92,103 @@ it('a chat whose history was pruned is still shown and exported', { timeout: 120
   await eventually(async () => (await app.exportUser('a')).messages.length).toBe(0);
   expect((await app.exportUser('a')).report.messages[0].stream).toContainEqual({ type: 'user', text });
   expect(lines(await site(app).history())).toEqual(exchanges(text));
+});
+
+describe('a stored chat', { timeout: 120_000 }, () => {
+  async function define(options = {}, chatOptions = {}) {
+    const { url, requests } = await modelServer();
+    const support = SDKS[0].chatAgent(url, TOOLS, chatOptions);
+    const definition = fleet({ name: 'shop', agents: [support], ...options });
+    return { contract: support.contract, definition, prompt: () => JSON.stringify(requests.at(-1).messages) };
+  }
+
+  it('stays private through the backlog, and its name is exported and erased', async () => {
+    const { contract, definition, prompt } = await define();
+    const home = newHome();
+    const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
+    const { id, queued } = await client.forUser('a').send(contract, { chat: 'ZX81-chat', user: 'a', text: 'secret' });
+    const app = await opened(definition, { home });
+    expect([queued, await client.result(id)]).toEqual([true, 'You said: secret']);
+    await app.call(contract, { chat: 'ZX81-chat', user: 'a', text: 'shared' });
+    expect(prompt()).not.toContain('secret');
+    expect(JSON.stringify((await app.exportUser('a')).records.view)).toContain('ZX81-chat');
+    await app.forgetUser('a');
+    expect(await app.host.read('flow', { table: 'attribute', prefix: '', limit: 10 })).toEqual([]);
+  });
+
+  it('of a user with a long id is listed and deleted', async () => {
+    const { contract, definition } = await define();
+    const app = await opened(definition);
+    const user = 'u'.repeat(600);
+    await app.forUser(user).call(contract, { chat: 'main', text: 'hi' });
+    const chats = chatStore(app, 'support');
+    expect([(await chats.list(user)).chats.length, await chats.delete(user, 'main')]).toEqual([1, true]);
+  });
+
+  it('of a group stays open to all after a turn with a messageId', async () => {
+    const { contract, definition } = await define({}, { group: true });
+    const app = await opened(definition);
+    await app.forUser('a').call(contract, { chat: 'room', text: 'one', messageId: 'm' });
+    expect(await app.forUser('b').call(contract, { chat: 'room', text: 'two' })).toBe('You said: two');
+  });
+
+  it('keeps a turn that an expired chat had copied', async () => {
+    const { contract, definition } = await define({ retention: { maxAgeMs: 86_400_000, idleStateMs: 1_000 } });
+    const app = await opened(definition);
+    const { id } = await app.send(contract, { chat: 'main', user: 'a', text: 'shared' });
+    await app.send(contract, { chat: 'main', user: 'b', text: 'refund B' });
+    await app.result(id);
+    await app.forUser('a').call(contract, { chat: 'main', text: 'own' });
+    await eventually(async () => lines(await site(app).history())).toEqual(exchanges('shared'));
+  });
+
+  it('gets its messages at its own partition, and a reused id overwrites no turn from another', async () => {
+    const { contract, definition } = await define();
+    const app = await openPartitions(definition);
+    const users = ['a', 'b', 'c', 'd'];
+    const send = (user, text, options) => userView(app, user).send(contract, { chat: 'main', text }, options);
+    const { now } = Date;
+    onTestFinished(() => vi.restoreAllMocks());
+    for (const [round, text] of ['one', 'two', 'three'].entries()) {
+      const ids = [];
+      for (const user of users) {
+        const { id } = await send(user, text, { id: 'daily' });
+        ids.push(id);
+        expect(await userView(app, user).result('daily')).toBe(`You said: ${text}`);
+        expect(await send(user, text, { id: 'daily' })).toEqual({ id });
+        expect(
+          await app.describe('daily').then(
+            (found) => found.id,
+            ({ code }) => code,
+          ),
+        ).toBe(user === 'a' ? id : 'ambiguous');
+      }
+      await Promise.all([0, 1, 2].map(app.stop));
+      vi.spyOn(Date, 'now').mockImplementation(() => now() + (round + 1) * 2 * 86_400_000);
+      await Promise.all([0, 1, 2].map((number) => app.start(number)));
+      for (const id of ids) await eventually(() => app.result(id).catch(({ code }) => code)).toBe('not-found');
+    }
+    for (const user of users) {
+      expect(lines(await chatStore(app, 'support').messages(user, 'main'))).toEqual(exchanges('one', 'two', 'three'));
+      const key = JSON.stringify(privateKey(contract.type, user, 'main'));
+      const partition = Number.parseInt((await send(user, 'last')).id.slice(-2), 16);
+      expect(partition).toBe(owningPartition(app.layout, { name: 'support', order: 'key' }, key));
+    }
+  });
+
+  it("takes a chosen id again after two days, but not a page's repeated message", async () => {
+    const { contract, definition } = await define();
+    await simulateFleet(definition, { seeds: 1 }, async (app) => {
+      const post = async () => (await site(app).request('a', '', { id: 'main', messages: [said('1', 'user', 'page')] })).text();
+      const call = () => app.call(contract, { chat: 'main', user: 'a', text: 'daily' }, { id: 'daily' });
+      await post();
+      await (await site(app).page()).sendMessage({ text: 'next' });
+      await call();
+      await app.advance(2 * 86_400_000);
+      await post();
+      await call();
+      await call();
+      expect(lines(await site(app).history())).toEqual(exchanges('page', 'next', 'daily', 'daily'));
+    });
+  });
 });

@@ -5,6 +5,7 @@ import { chatStore } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { privateKey } from '../../../src/features/flow/core/index.ts';
 import { askedIn, eventually, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 
@@ -93,6 +94,27 @@ export function storedChatTests(sdk, open) {
     expect([await chats.delete('c', 'main'), await chats.delete('b', 'main')]).toEqual([false, true]);
     await plain('a', 'again');
     expect([prompt().match(/apple|banana/g), (await chats.list('b')).chats]).toEqual([['apple', 'apple'], []]);
+  });
+
+  it.each([false, true])("another user's key or ids reach nothing of theirs, with group: %s", async (group) => {
+    const { app, support, say, page, request, chats, prompt, history } = await setUp({ group });
+    const key = privateKey(support.contract.type, 'a', 'main');
+    const asOther = (data) => app.forUser('b').call(support.contract, { text: 'hi', ...data });
+    await say('b', 'planted', key);
+    const chat = await page();
+    await chat.sendMessage({ text: 'secret' });
+    expect(prompt()).not.toContain('planted');
+    const named = await asOther({ chat: key, skeinThread: 'main' }).then(prompt, String);
+    expect(named).toMatch(group ? "not this user's" : 'planted');
+    await (await request('b', '', { id: key, messages: [said('1', 'user', 'posted')] })).text();
+    expect(prompt()).toContain('posted');
+    expect(JSON.stringify([named, prompt(), await chats.messages('b', key), await chats.list('b')])).not.toContain('secret');
+    await asOther({ chat: 'own', unfinished: [{ id: chat.lastMessage.id, exchange: { text: 'x', answer: 'y' } }] });
+    await chats.delete('b', 'own');
+    await chats.delete('b', key);
+    await chat.sendMessage({ text: 'again' });
+    expect(prompt()).toContain('secret');
+    expect(lines(await history())).toEqual(exchanges('secret', 'again'));
   });
 
   it('a user gets no summary of a shared chat', async () => {

@@ -36,7 +36,8 @@ export function remoteAccess(request: Request): MessageAccess {
   return {
     ...(Object.fromEntries(forwarded) as Pick<MessageAccess, SingleRequest>),
     // In JSON, a missing user would become null.
-    parts: (id, user) => request({ op: 'message', method: 'parts', args: user === undefined ? [id] : [id, user] }),
+    parts: (id, user, isLatest = false) =>
+      request({ op: 'message', method: 'parts', args: user === undefined ? [id] : [id, user, isLatest] }),
     read: (cursor, stop) => polls.read(cursor, stop),
   };
 }

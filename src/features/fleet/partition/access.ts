@@ -8,9 +8,10 @@
  * - With a `user`, only that user's message is found. `scope` is the user in whose namespace a name is looked up.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
-import { findByChosenId, type IdLookup } from '../../flow/chosen-ids.ts';
+import { findByChosenId, hasExpired, type IdLookup } from '../../flow/chosen-ids.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
+import { idStem } from '../../flow/reused-ids.ts';
 import { deriveMessageId } from '../../flow/send-options.ts';
 import { notUpgraded } from '../../flow/user-addresses.ts';
 import { remoteAccess } from '../client/remote-access.ts';
@@ -32,10 +33,10 @@ export function clusterAccess(
     (opened[partition] ??= remoteAccess((request) =>
       request.method === 'read' ? link.requestUntilAnswered(partition, request) : link.request(partition, request),
     ));
-  const partsAt = async (partition: number, id: string, user?: string): Promise<MessagePart[]> =>
+  const partsAt = async (partition: number, id: string, user?: string, isLatest = false): Promise<MessagePart[]> =>
     // A partition also matches `id` against sender-chosen names. Drop those matches, since `byName` handles names.
-    (await partitionAccess(partition).parts(id, user)).flatMap((part) =>
-      part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
+    (await partitionAccess(partition).parts(id, user, isLatest)).flatMap((part) =>
+      part.id.startsWith(isLatest ? idStem(id) : id) ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
   /**
@@ -51,7 +52,9 @@ export function clusterAccess(
     const parts = new Map(own.map((part) => [part.agent, part]));
     for (const part of (await Promise.all([...others].map((one) => partsAt(one, id, user)))).flat())
       if (part.isComplete || !parts.has(part.agent)) parts.set(part.agent, part);
-    return [...parts.values()];
+    // Only the home partition has the result.
+    const isHeld = own.length > 0 && !hasExpired(own);
+    return Array.from(parts.values(), (part) => (isHeld ? { ...part, isExpired: undefined } : part));
   };
   const byId = async (id: string, user?: string): Promise<MessagePart[]> => {
     const home = link.all.includes(partitionOfInput(id)) ? partitionOfInput(id) : 0;
@@ -67,7 +70,9 @@ export function clusterAccess(
       ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)),
     );
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
-      const found = await Promise.all(homes.map((home) => partsAt(home, deriveMessageId(name, home, scope), user)));
+      const found = await Promise.all(
+        homes.map((home) => partsAt(home, deriveMessageId(name, home, scope), user, scope !== undefined)),
+      );
       const index = found.findIndex((parts) => parts.length > 0);
       if (index >= 0) return collectParts(found[index]![0]!.id, homes[index]!, found[index]!, user);
     }

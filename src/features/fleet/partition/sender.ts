@@ -13,6 +13,7 @@ import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import { type Contract, scopeKey } from '../../../core/protocol/index.ts';
 import {
   type FlowAgent,
+  inPrivateThread,
   type Layout,
   readLane,
   owningPartition,
@@ -116,7 +117,12 @@ export class Sender {
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
-    const key = readLane(contract, input.value, user);
+    const sender = input.options?.user;
+    const data =
+      sender === undefined
+        ? input.value
+        : inPrivateThread({ type: input.type, data: input.value, user: sender, correlation: input.id }, contract).data;
+    const key = readLane(contract, data, user);
     // If the data chooses the region, another user's claim must not draw the input into a different one.
     const isRegional = this.#receivers.get(input.type)!.some(({ regions }) => regions?.[input.type] !== undefined);
     // If the sender chose the message's id and that id also serves as the idempotency key, `name` is that id. The partition is

@@ -8,6 +8,7 @@ import {
   STATE_TABLE,
   type StatePart,
   statePrefix,
+  VIEW_TABLE,
 } from '../../flow/core/index.ts';
 import { threadOwner, type ThreadPlace, threadPrefix } from '../../flow/core/threads.ts';
 import { scanRecords } from '../users/user-data.ts';
@@ -24,13 +25,19 @@ export async function* threadViews(store: ErasableStore, owner: string): AsyncGe
   const parts = await Array.fromAsync(records, ({ value }) => JSON.parse(value) as StatePart);
   const state: unknown = JSON.parse((await readState(store.blobs, parts, 'a chat')).text ?? '[]');
   for (const id of Array.isArray(state) ? state.map((entry) => getField(entry, 'id')) : [])
-    if (typeof id === 'string' && isId(id)) yield `${id}/${agent}`;
+    if (typeof id === 'string' && isId(id)) yield* unlessInThread(store, `${id}/${agent}`);
   for await (const { key } of pageKey === undefined
     ? []
     : scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], attributePrefix('chat', pageKey)))
-    if (key.endsWith(`/${agent}`)) yield viewKey(key);
+    if (key.endsWith(`/${agent}`)) yield* unlessInThread(store, viewKey(key));
   for await (const { key } of scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], threadPrefix(hashStateOwner(owner))))
     yield viewKey(key);
+}
+
+/** A state may list a turn that it has copied from another thread, with which that view has to stay. */
+async function* unlessInThread(store: ErasableStore, key: string): AsyncGenerator<string> {
+  const [view] = await store.records({ room: FLOW_ACTOR, table: VIEW_TABLE, keys: [key] });
+  if (view !== undefined && getField(JSON.parse(view.value), 'thread') === undefined) yield key;
 }
 
 /** Yields the owners of the threads that have no state, because none of their turns has completed. */

@@ -29,9 +29,11 @@ const STOP_MS = 30_000;
 const POLL_MS = 50;
 const BATCH = 100;
 
-export async function deleteThread({ partitions }: Holders, given: ThreadDeletion): Promise<void> {
+export async function deleteThread({ partitions }: Holders, asked: ThreadDeletion): Promise<void> {
   const askAll = <T>(task: PartitionTask): Promise<T[]> =>
     Promise.all(partitions.map((partition) => partition.ask(task) as Promise<T>));
+  // A sender can put any id into their chat, as that of an unfinished turn.
+  const given = { ...asked, ids: (await askAll<string[]>({ do: 'thread', phase: 'own', deletion: asked })).flat() };
   const until = performance.now() + STOP_MS;
   const repeat = async (isDone: () => Promise<boolean>): Promise<void> => {
     while (!(await isDone())) {
@@ -47,7 +49,7 @@ export async function deleteThread({ partitions }: Holders, given: ThreadDeletio
     return stopped.every(({ open }) => open.length === 0);
   });
   const ids = [...new Set((await askAll<string[]>({ do: 'thread', phase: 'note', deletion: given })).flat())];
-  if (ids.length === 0) return;
+  if (ids.length + asked.ids.length === 0) return;
   const deletion = { ...given, ids };
   const subject = toSubject(deletion);
   await repeat(async () => (await askAll<boolean>({ do: 'thread', phase: 'states', deletion })).every(Boolean));
@@ -61,6 +63,10 @@ export async function performThreadTask(
   task: ThreadTask,
 ): Promise<unknown> {
   const { job, user, owners } = task.deletion;
+  if (task.phase === 'own') {
+    const own = new Set((await readLinks(store, user)).message);
+    return task.deletion.ids.filter((id) => own.has(id));
+  }
   if (task.phase === 'finish') {
     if (task.blobs.length > 0) await store.sweepBlobs(task.blobs, task.at);
     for (const prefix of [`blob/${job}/`, userPrefix(job)]) {

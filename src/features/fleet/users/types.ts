@@ -142,7 +142,7 @@ export type PartitionTask =
 
 /** A step in the deletion of a chat. See `delete-thread.ts`. */
 export type ThreadTask = { readonly do: 'thread'; readonly deletion: ThreadDeletion } & (
-  | { readonly phase: 'note' | 'states' }
+  | { readonly phase: 'own' | 'note' | 'states' }
   | { readonly phase: 'finish'; readonly blobs: readonly string[]; readonly at: number }
 );
 

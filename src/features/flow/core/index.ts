@@ -213,6 +213,7 @@ export type { Origin } from './input-options.ts';
 export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
 export {
   hasThreads,
+  inPrivateThread,
   privateKey,
   threadMode,
   threadOwner,

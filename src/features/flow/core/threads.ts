@@ -42,7 +42,10 @@ export function privateKey(type: string, user: string, name: string): string {
 }
 
 /** Moves a new message to its user's own thread. Call it before `withUser`: naming a user in the data is not sending as them. */
-export function inPrivateThread(message: FlowMessage, contract: Contract | undefined): FlowMessage {
+export function inPrivateThread<M extends Pick<FlowMessage, 'data' | 'type' | 'user' | 'correlation'>>(
+  message: M,
+  contract: Contract | undefined,
+): M {
   const { data, type, user: sender, correlation } = message;
   if (threadMode(contract) !== 'private' || sender === undefined || sender === anonymousUser(correlation)) return message;
   const field = contract!.orderingKey!;

@@ -80,18 +80,22 @@ export async function answerTurn<Item, O extends DurableOptions>(
   turnMessages.add(ctx.message);
   const { skeinThread: name, skeinChange: change, ...sent } = given;
   const user = userTag(given.chat, ctx.message.user);
-  const last = stateCtx.state.at(-1);
+  // In a group, somebody else may have used the key of this user's own chat before its first turn.
+  const isForeign =
+    chat.group === true && name !== undefined && (stateCtx.state.find(({ onlyUser }) => onlyUser)?.onlyUser ?? user) !== user;
+  const state = isForeign ? [] : stateCtx.state;
+  const last = state.at(-1);
   const isOneUser = last === undefined || last.onlyUser === user;
   const compaction = new Compaction(ctx, sdk.format, chat);
   // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
   if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
     const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);
-    const isPrivate = last?.isPrivate === true || last?.messageId !== undefined;
+    const isPrivate = last?.isPrivate === true || (last?.messageId !== undefined && /^[\da-f]{40}$/.test(given.chat));
     if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined))
       throw asFinal(new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`));
   }
   if (change !== undefined) {
-    const changed = applyChange(ctx, stateCtx.state, given.chat, change, sdk);
+    const changed = applyChange(ctx, state, given.chat, change, sdk);
     stateCtx.setState(withItems(changed, await compaction.forState(changed.map(({ items }) => items))));
     return '';
   }
@@ -103,8 +107,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
 
   const finished = new FinishedMessages(ctx, given, chat.onMessage);
   await finished.begin();
-  const copied = name === undefined ? [] : await adoptTurns(ctx, stateCtx.state, name, sdk, chat.compact !== undefined);
-  const stored = [...stateCtx.state, ...copied];
+  const copied = name === undefined ? [] : await adoptTurns(ctx, state, name, sdk, chat.compact !== undefined);
+  const stored = [...state, ...copied];
   const turns = withMessage(stored, ctx.message.id, message, sdk);
   const adopted = copied.at(-1)?.id ?? last?.adopted;
   turns.push({

@@ -132,8 +132,10 @@ async function deleteChat(conversation: Conversation, served: ServedChat, user: 
   const ids = (await conversation.history(threads)).all.map(({ id }) => id);
   const used = threads.filter((thread) => thread.key === key || thread.turns.length + thread.messages.length > 0);
   // Only a handler can change a state that others use.
-  for (const thread of used)
-    if (thread.isShared) await change(fleet, served, { chat: thread.key, text: 'delete', skeinChange: { remove: ids } });
+  for (const thread of used.filter(({ isShared }) => isShared)) {
+    const remove = [...thread.turns, ...thread.messages].map(({ id }) => id);
+    await change(fleet, served, { chat: thread.key, text: 'delete', skeinChange: { remove } });
+  }
   const owners = used.flatMap((thread) => (thread.isShared ? [] : [threadOwner(served.contract.name, thread.key)]));
   await fleet.deleteThread({
     job: sha256Hex(`delete ${key}`),

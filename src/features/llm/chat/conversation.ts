@@ -109,6 +109,10 @@ export class Conversation {
       if (summary === null) break;
       unfinished.unshift(summary);
     }
+    // The fleet takes a chosen id for a new message once its result has expired.
+    const stored = replaces ? [] : (await this.fleet.find({ attributes: { digest } })).messages;
+    const repeated = stored.find((turn) => turn.name === name && turn.user === userKey(this.#user));
+    if (repeated !== undefined) return repeated.id;
     const identity = { messageId, ...(replaces && { replaces }) };
     const data = {
       chat: this.key,
@@ -174,7 +178,9 @@ export class Conversation {
       if (key === this.key) for await (const turn of this.#turns(PAGE_TURNS)) messages.unshift({ ...turn, at: 0 });
       return { key, isShared: false, messages, turns: [] };
     };
-    return Promise.all([this.#name, this.key].map(read));
+    // `forUser` has only the shortened form of a long user id.
+    const keys = new Set([this.#name, this.key, privateKey(this.#contract.type, user, this.#name)]);
+    return Promise.all([...keys].map(read));
   }
 
   history(threads: readonly OwnThread[]): ReturnType<typeof readHistory> {

@@ -72,7 +72,10 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
       onEvent,
       previousHolder: 'died',
       options: { home },
-      internals: { backend, cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user) } },
+      internals: {
+        backend,
+        cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user), threads: router.access.threads },
+      },
     };
     open.set(number, await openPartition({ ...place, compose: () => compose(code) }));
   };
