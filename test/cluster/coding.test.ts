@@ -49,7 +49,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(restarted).toMatchObject({ state: 'landed', run: '1', commit: git(origin, 'rev-parse', 'work'), costUsd: 1 });
     expect(readFileSync(at('prompt'), 'utf8')).toMatch(/already committed[^]*reviewer wrote:\nUSE beta/);
     expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
-    expect(await skein('explain', id)).toMatch(/starts again[^]*run 1, attempt 1 by script: landed/);
+    expect(await skein('explain', id)).toMatch(/starts again[^]*run 1, attempt 1 by script: ready/);
 
     // The first machine returns and removes its run, which is out of date. A verdict and a clean merge need no agent.
     await second.drain();

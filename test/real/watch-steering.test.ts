@@ -92,7 +92,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
   await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(3);
   await site.reaches(ticket, 'in-review');
   const { work } = site.events().findLast(({ event }) => event === 'ticket');
-  expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: landed/);
+  expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: ready/);
   await repository.status((await site.pullOf(ticket)).head.sha, 'ci', 'success');
   await expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain('waits for an approving review');
   await repository.review(maintainer, number, 'APPROVED', 'Thanks');

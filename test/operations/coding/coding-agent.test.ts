@@ -100,7 +100,7 @@ it('lands a requested comment as a follow-up, also in a new run, and says where 
   );
   const { what, next } = JSON.parse((await typedHere(top, ['review', '1'])).stdout);
   expect(what).toBe('run 1 was removed');
-  expect((await typedHere(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: landed');
+  expect((await typedHere(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: ready');
 });
 
 it('returns the decisions with the verdict, and says whether they have landed', async () => {
