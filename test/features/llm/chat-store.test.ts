@@ -192,3 +192,17 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     });
   });
 });
+
+it("a deleted chat's messages, imports and tool calls leave the policy log", { timeout: 120_000 }, async () => {
+  const home = newHome();
+  const support = SDKS[0].chatAgent((await modelServer()).url, TOOLS, {});
+  const app = await opened(fleet({ name: 'shop', agents: [support] }), { home });
+  const chats = chatStore(app, support);
+  const log = () => readFileSync(join(home, 'policy/decisions.jsonl'), 'utf8');
+  await app.forUser('a').call(support.contract, { chat: 'other', text: 'stays' });
+  await chats.import('a', 'main', [said('1', 'user', 'old ZX81')]);
+  await (await site(app).page()).sendMessage({ text: 'refund ZX81' });
+  await eventually(log).toMatch(/old ZX81.*refund ZX81.*"order":"ZX81"/s);
+  await chats.delete('a', 'main');
+  expect(log().match(/stays|ZX81/g)).toEqual(['stays']);
+});

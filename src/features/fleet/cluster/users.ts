@@ -45,6 +45,7 @@ export function startUsers(
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({
       name: `the node ${name}`,
+      isDown: state === 'dead',
       ask: state === 'dead' ? rejectAsDown : (task) => askNode(name, { verb: 'user', task }),
     })),
     backlogs,

@@ -29,7 +29,7 @@ const STOP_MS = 30_000;
 const POLL_MS = 50;
 const BATCH = 100;
 
-export async function deleteThread({ partitions }: Holders, asked: ThreadDeletion): Promise<void> {
+export async function deleteThread({ partitions, nodes }: Holders, asked: ThreadDeletion): Promise<void> {
   const askAll = <T>(task: PartitionTask): Promise<T[]> =>
     Promise.all(partitions.map((partition) => partition.ask(task) as Promise<T>));
   // A sender can put any id into their chat, as that of an unfinished turn.
@@ -53,6 +53,7 @@ export async function deleteThread({ partitions }: Holders, asked: ThreadDeletio
   const deletion = { ...given, ids };
   const subject = toSubject(deletion);
   await repeat(async () => (await askAll<boolean>({ do: 'thread', phase: 'states', deletion })).every(Boolean));
+  await Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'erase-decisions', subject })));
   const erased = await askAll<{ readonly blobs: readonly string[] }>({ do: 'erase', subject });
   await askAll({ do: 'thread', phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at: subject.at });
 }

@@ -53,6 +53,7 @@ export interface NodeErased {
 
 export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
   if (task.do === 'erase') return erase(node, task.subject);
+  if (task.do === 'erase-decisions') return new PolicyFiles(node.home).removeDecisions(decisionTest(task.subject));
   if (task.do === 'amend') return amend(node, task);
   const { learned = [] } = task;
   if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));

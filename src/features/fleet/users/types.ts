@@ -187,6 +187,8 @@ export type NodeTask =
       readonly phase?: 'begin' | 'withdraw' | 'blobs' | 'end';
     }
   | { readonly do: 'erase'; readonly subject: Subject }
+  /** Erases only from the policy log, for a deleted chat. */
+  | { readonly do: 'erase-decisions'; readonly subject: Subject }
   | ({ readonly do: 'amend' } & Amendment)
   | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
@@ -197,6 +199,8 @@ export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
 export interface Holder<Task> {
   /** Its name in error messages. */
   readonly name: string;
+  /** True for a dead node, which rejects every task. */
+  readonly isDown?: boolean;
   ask(task: Task): Promise<unknown>;
 }
 
