@@ -68,12 +68,14 @@ async function createWatchFleet(
   const openSources = (label: string): Promise<WatchSources> =>
     openWatchSources(runs, { ...accepted, watch: { ...accepted.watch, label } }, env, isClustered, taskFile);
   const first = await openSources(local.fleet.label);
+  // A start that fails prints only its problem, so lines about the settings wait for the fleet.
+  const started = Promise.withResolvers<void>();
   const settings = await BaseSettings.open({
     repository,
     sources: first,
     accepted,
     dailyDefaultUsd: WATCH_DEFAULTS.dailyBudgetUsd / repositoryCount,
-    log: (level, detail) => log({ kind: 'settings', level, detail: prefix + detail }),
+    log: (level, detail) => void started.promise.then(() => log({ kind: 'settings', level, detail: prefix + detail })),
     resolve: async (file, base) => {
       const resolved = configure(file);
       const { request } = resolved.run;
@@ -121,6 +123,7 @@ async function createWatchFleet(
     });
   };
   const filtered: EventLog = (event) => {
+    if (event.kind === 'started') started.resolve();
     if (event.kind === 'reloaded' || event.kind === 'reload-failed') isReloading = false;
     if (event.kind === 'started' || event.kind === 'reloaded') log({ kind: 'watching', detail: watching });
     else if (event.kind === 'alert' && !concernsUser(event.alert)) return;
