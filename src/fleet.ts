@@ -19,7 +19,8 @@ export type {
   SourceOptions,
   SourceRecord,
 } from './features/fleet/topics/types.ts';
-export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client/connect.ts';
+export { connectFleet, type ConnectOptions } from './features/fleet/client/connect-fleet.ts';
+export type { FleetClient } from './features/fleet/client/connect.ts';
 export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from './features/flow/member-rules.ts';
 export { person, type PersonOptions } from './features/fleet/mesh/person.ts';
 export type { MemberToken, MemberTokenOptions, UserToken } from './features/fleet/users/token-types.ts';

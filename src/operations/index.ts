@@ -65,8 +65,9 @@ export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Statu
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
 export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
-export { removeTokens, openWatchSources } from './watch/sources.ts';
-export { WATCH_DEFAULTS } from './watch/settings.ts';
+export { openWatchSources, readSteering, removeTokens, type WatchSources } from './watch/sources.ts';
+export { BaseSettings } from './watch/base-settings.ts';
+export { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from './watch/settings.ts';
 export { watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, withObjectStorage, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';

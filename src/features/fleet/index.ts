@@ -1,7 +1,8 @@
 /** Fleets: one definition that composes a flow, a memory and a shard, and the clients of a running one. */
 export { describeFleetApi } from './catalog/asyncapi.ts';
 export { isFleet } from './brand.ts';
-export { createFleetClient, connectFleet, type FleetClient, createMeshClient } from './client/connect.ts';
+export { connectFleet } from './client/connect-fleet.ts';
+export { createFleetClient, type FleetClient, createMeshClient } from './client/connect.ts';
 export type { FleetServices } from './types.ts';
 export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './cluster/checks.ts';
 export { checkCommit } from './cluster/commit-check.ts';

@@ -200,7 +200,10 @@ export {
   parseToolValue,
   messageRole,
   type RecalledMemories,
+  formatDay,
+  shortenNote,
 } from './model-messages.ts';
+export { userMemoryHooks } from './user-memory-hooks.ts';
 export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';
 export type {

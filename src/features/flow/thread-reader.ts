@@ -108,7 +108,8 @@ export class ThreadReader {
     };
     const messages: ThreadMessage[] = [];
     const step = isBrief === true ? 1 : PAGE;
-    for (let from = 0; from < places.length && (isBrief !== true || messages.length === 0); from += step)
+    const wanted = isBrief === true ? 1 : Infinity;
+    for (let from = 0; from < places.length && messages.length < wanted; from += step)
       messages.push(...(await Promise.all(places.slice(from, from + step).map(describe))).flat());
     const viewed = new Set(messages.map(({ id }) => id));
     const own: string[] = [];

@@ -48,6 +48,7 @@ export type {
   SearchMemoryOptions,
   UserMemory,
 } from './user-types.ts';
+export { byPriority, isCurrent, withHistory } from './user-facts.ts';
 export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
 export { resolvePassphrase } from './names.ts';

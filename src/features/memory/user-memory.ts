@@ -53,7 +53,7 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
     for (const { reason } of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
     if (forget !== null) await call('forget', forget);
     // The metadata of these memories is the caller's alone.
-    return facts.map(({ metadata: _, ...fact }) => fact);
+    return facts.map(({ metadata: _metadata, ...fact }) => fact);
   };
 
   return {

@@ -2,20 +2,13 @@
 import type { CommitCheck } from '../../features/forges/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import type { Place, Remark } from './observation.ts';
+import type { TeamRules } from './settings.ts';
 import type { Handled, Listener, TicketState } from './ticket-state.ts';
 import type { Status } from './ticket-text.ts';
 
-export interface Rules {
+export interface Rules extends TeamRules {
   /** The branch that new pull requests are for. */
   readonly base: string;
-  /** `true` merges after passing CI or an approving review, `'approved'` only after a review, and `false` never. */
-  readonly merge: boolean | 'approved';
-  /** Which plain comments on a pull request go to the agent. */
-  readonly comments: 'addressed' | 'all';
-  /** The most feedback rounds on a pull request before a person must comment `/skein retry`. */
-  readonly rounds: number;
-  /** The cost limit of a ticket for which nobody has set one. */
-  readonly maxCostUsd: number;
   readonly hasForge: boolean;
 }
 

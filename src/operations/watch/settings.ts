@@ -1,12 +1,22 @@
 /** The settings of `skein watch` that can change while it runs, and how a fleet follows them. */
 import type { RunSettings } from '../coding/options.ts';
-import type { Rules } from './rules.ts';
 
 export const WATCH_DEFAULTS = { rounds: 5, maxCostUsd: 5, dailyBudgetUsd: 20, intervalMs: 30_000, concurrency: 4 } as const;
 const REOPENING_MS = 5000;
 
+export interface TeamRules {
+  /** `true` merges after passing CI or an approving review, `'approved'` only after a review, and `false` never. */
+  readonly merge: boolean | 'approved';
+  /** Which plain comments on a pull request go to the agent. */
+  readonly comments: 'addressed' | 'all';
+  /** The most feedback rounds on a pull request before a person must comment `/skein retry`. */
+  readonly rounds: number;
+  /** The cost limit of a ticket for which nobody has set one. */
+  readonly maxCostUsd: number;
+}
+
 /** What a ticket's turn decides by. It is stored with the observation, so that a replay decides the same. */
-export interface TurnSettings extends Pick<Rules, 'merge' | 'comments' | 'rounds' | 'maxCostUsd'> {
+export interface TurnSettings extends TeamRules {
   /** Identifies the checks of the base. Absent if the settings do not come from there. */
   readonly checks?: string;
   /** Why the base's file cannot be used. The other settings are then the last valid ones. */

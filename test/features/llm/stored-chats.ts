@@ -118,7 +118,9 @@ export function storedChatTests(sdk, open) {
   });
 
   it('a user gets no summary of a shared chat', async () => {
-    const compact = (turns) => [[{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)}` }, ...turns.at(-1)]];
+    const compact = (turns) => [
+      [{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)?.[0] ?? null}` }, ...turns.at(-1)],
+    ];
     const { say, plain, prompt } = await setUp({ compact, maxHistoryTokens: 300 });
     await plain('a', `apple ${'x'.repeat(900)}`);
     await plain('b', 'banana');

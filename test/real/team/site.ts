@@ -120,9 +120,9 @@ agents: { script: { preset: claude, price: 0.1 } }\n`,
   // Only a preset can report a provider's failure, so the script stands in for Claude Code.
   const bin = join(gitea.directory, 'bin');
   mkdirSync(bin);
-  const program = `#!/bin/sh
+  const standIn = `#!/bin/sh
 case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agent.sh ${recorder.address().port} "$@" ;; esac\n`;
-  writeFileSync(join(bin, 'claude'), program, { mode: 0o755 });
+  writeFileSync(join(bin, 'claude'), standIn, { mode: 0o755 });
   project.env.PATH = `${bin}:${project.env.PATH}`;
   const run = async (cwd: string, program: string, ...args: string[]) =>
     (await promisify(execFile)(program, args, { cwd, env: project.env })).stdout.trim();

@@ -1,14 +1,6 @@
 /** A client for a fleet that runs in another process. */
 import { randomUUID } from 'node:crypto';
-import {
-  checkArgument,
-  checkOptions,
-  copyJson,
-  InvalidOptionError,
-  is,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
@@ -27,37 +19,18 @@ import { requireUser } from '../../flow/user-addresses.ts';
 import { userView } from '../../flow/user-view.ts';
 import { encodeValue } from '../../flow/values.ts';
 import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
-import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';
-import { connectInHome, type FleetConnection } from './connection.ts';
+import type { FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from '../flags/control.ts';
 import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
 import { gatherThrough } from '../mesh/gather-client.ts';
 import type { ChoosingGather } from '../mesh/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
-import { aFleetName, stateDirectory } from '../names.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
 import type { UserTokenMethods } from '../users/token-types.ts';
 import type { UserMethods } from '../users/types.ts';
 import type { SendRequest } from './wire.ts';
-
-const RECONNECT_MS = 30_000;
-
-/** The options of `connectFleet`. Use `store` and `nats` to reach a cluster from a machine that runs none of its nodes. */
-export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
-  /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
-  readonly home?: string;
-  /** The fleet's name. Default: the only fleet that is running. */
-  readonly name?: string;
-  /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
-  readonly timeoutMs?: number;
-  /**
-   * Connects even if the fleet is not running. While the fleet is down, `send` stores the message for it and resolves with
-   * `queued`. Requires `name`. Default: false.
-   */
-  readonly queueWhenDown?: boolean;
-}
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
 export interface FleetClient extends FlagControl, MessageMethods, UserMethods, UserTokenMethods {
@@ -104,42 +77,6 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods, U
    * with its error and leaves the cursor before that output.
    */
   subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
-}
-
-/**
- * Connects to a fleet that `skein up` or another program runs on this machine, as the same user. With the `store` option, it
- * connects to a cluster instead.
- *
- * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
- * @example
- * const support = await connectFleet({ name: 'support' });
- * const { amount } = await support.call(Quote, { text: 'broken kettle' });
- */
-export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
-  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats, security: CLUSTER_RULES.security };
-  checkOptions<ConnectOptions>('connectFleet', options, {
-    home: is.path,
-    name: aFleetName,
-    timeoutMs: is.number(0),
-    queueWhenDown: is.boolean,
-    ...rules,
-  });
-  const { name, store, nats, security, timeoutMs = RECONNECT_MS } = options;
-  if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
-  if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
-  const home = stateDirectory('connectFleet', options.home);
-  if (options.queueWhenDown === true) {
-    if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
-    const { connectQueueing } = await import('../backlog/client.ts');
-    const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
-    return createFleetClient(queueing.connection, home, queueing);
-  }
-  if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
-  const { connectToNodes } = await import('../cluster/fleet-connection.ts');
-  return createFleetClient(
-    (await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection,
-    home,
-  );
 }
 
 export function createMeshClient(connection: FleetConnection, gather: ChoosingGather = gatherThrough(connection)): MeshClient {

@@ -2,7 +2,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import { userScopeFor } from '../../memory/core/access.ts';
 import { byPriority, isCurrent, withHistory } from '../../memory/user-facts.ts';
-import type { Caller, RecallStore } from './context-methods.ts';
+import type { Caller, RecallStore } from './recall-store.ts';
 
 const PAGE = 100;
 /** More than the notes of a prompt can hold. */

@@ -109,7 +109,7 @@ export class ChangedTools {
         return schema.validate?.(value) ?? { success: true, value };
       },
     });
-    return { ...(tool ?? { execute: () => Promise.reject(gone()) }), inputSchema } as Tool;
+    return { ...(tool ?? { execute: () => Promise.reject(gone()) }), inputSchema };
   }
 
   #wrapRepair(repair: Repair | undefined): Repair {

@@ -123,9 +123,11 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const calledTools: string[] = [];
   const hooks: TurnHooks = {
     rewrite: (chunk) => [typeof chunk === 'string' ? chunk : (client?.rewrite(chunk) ?? chunk)],
-    startTool: ({ name }) => void calledTools.push(name),
+    startTool: (tool) => void calledTools.push(tool.name),
     callModel: (prompt, send) =>
-      compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
+      compaction.callModel(prompt as never, (shortened) =>
+        send((memory?.withBackground(shortened, sdk.format) ?? shortened) as never),
+      ),
     describePrompt: () => ({
       background: memory?.background,
       isOneUser,

@@ -57,5 +57,5 @@ export function chatContract(name: string, isGroup = false): Contract<ChatMessag
   const schema = Type.Object(fields, { anyOf: [{ properties: { text: { minLength: 1 } } }, { required: ['files'] }] });
   const contract = defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
   const threads: Threaded['threads'] = isGroup ? 'group' : 'private';
-  return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads }) as typeof contract;
+  return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads });
 }

@@ -99,7 +99,7 @@ async function runDurably(
   });
   const root = agentWrapper(scope, {
     model,
-    handoff: (handoff, run, input) => hooks.handOff(handoff, run, input),
+    handoff: (...call) => hooks.handOff(...call),
     agent(wrapper, original) {
       if ('capabilities' in original)
         throw asFinal(

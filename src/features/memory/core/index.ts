@@ -36,7 +36,7 @@ export { stateBytes } from './checkpoint.ts';
 export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './erasures.ts';
 export { YJS } from './entry-derivation.ts';
 export { CONFLICT_ACTIVITY, isMergedFact } from './conflict-resolution.ts';
-export { type ConflictRules, rulesProblem } from './conflicts.ts';
+export { type ConflictRules, factKey, rulesProblem } from './conflicts.ts';
 export { DISCOVER_ACTIVITY } from './federations.ts';
 export { COORDINATION_ACTIVITY, type CoordinationRequest } from './actor-part.ts';
 export type { ProposalStatus } from './consensus/agreements.ts';
@@ -56,4 +56,4 @@ export type { EntryVersion } from './entry-history.ts';
 // Only verification needs these two. It imports their files directly, so that opening a memory does not load them.
 export type { checkRecords } from './record-check.ts';
 export type { checkRows, isPlainRow } from './row-check.ts';
-export { FactPeriods } from './fact-periods.ts';
+export { FactPeriods, hasValue, replacedIds } from './fact-periods.ts';

@@ -74,7 +74,11 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
       options: { home },
       internals: {
         backend,
-        cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user), threads: router.access.threads },
+        cluster: {
+          hasUserAddresses,
+          parts: (id, user) => router.access.parts(id, user),
+          threads: (query, from) => router.access.threads(query, from),
+        },
       },
     };
     open.set(number, await openPartition({ ...place, compose: () => compose(code) }));
