@@ -14,7 +14,7 @@ function service(options = {}) {
   mkdirSync(at('bin'));
   const program = `#!/bin/sh
 case "$*" in --version|--help) echo '2.1.358 (Claude Code)'; exit 0;; esac
-if [ -e ${at('failure')} ]; then printf x >> ${at('refused')}; cat ${at('failure')}; exit 1; fi
+if cat ${at('failure')} 2> /dev/null; then printf x >> ${at('refused')}; exit 1; fi
 echo work >> notes
 echo '{"type":"result","subtype":"success","result":"Done."}'`;
   writeFileSync(at('bin/claude'), program, { mode: 0o755 });
