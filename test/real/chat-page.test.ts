@@ -129,7 +129,14 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
   it('so does the page of skein init --chat, which also runs on its scripted model', async () => {
     const { cwd, init } = starterProject();
     expect([init(), init(), readFileSync(join(cwd, 'package.json'), 'utf8')]).toEqual([0, 2, '{ "type": "commonjs" }']);
-    expect(readdirSync(cwd).toSorted()).toEqual(['chat.html', 'chat.mts', 'node_modules', 'package.json', 'scripted-model.mts']);
+    expect(readdirSync(cwd).toSorted()).toEqual([
+      '.gitignore',
+      'chat.html',
+      'chat.mts',
+      'node_modules',
+      'package.json',
+      'scripted-model.mts',
+    ]);
 
     const { url, requests } = await modelServer(interrupted);
     const app = await application('chat.mts', cwd, { MODEL_URL: url });
