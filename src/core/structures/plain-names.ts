@@ -55,7 +55,7 @@ export function contractName(type: string): string {
 
 /** A handler's step, call or wait. The stored name of a tool's authorization ends in a hash that tells parallel calls apart. */
 export function operationName(name: string): string {
-  return name.replace(/^(?:call )?authorize (.+) [0-9a-f]{8}$/s, 'permission to use $1');
+  return name.replace(/^(?:call )?authorize (.+) (?:[0-9a-f]{8}|#[0-9a-f]{16}(?: \[call [\w-]+\])?)$/s, 'permission to use $1');
 }
 
 /**

@@ -147,6 +147,6 @@ function eventLine(
       attempt !== null && (isFailure || attempt > 1) ? `${event} (attempt ${attempt})` : event,
     ),
     ...(message === null ? [] : [style.paint('dim', clean(`${type ?? ''} ${message}`.trim()))]),
-    ...(detail === '' ? [] : [clean(event === 'approval' ? approvalReason(detail) : detail)]),
+    ...(detail === '' ? [] : [clean(event === 'approval' || event === 'waiting' ? approvalReason(detail) : detail)]),
   ].join('  ');
 }
