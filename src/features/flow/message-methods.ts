@@ -144,7 +144,10 @@ export function messageMethods(
     },
     find: (options) => find(limitToUser(access, options?.userKey), options),
     stream: (id, options) => openStream(access, id, options),
-    readThreads: (query) => joinSlices((from) => access.threads(query, from)),
+    readThreads: async (query) => {
+      checkArgument('readThreads', 'query.read', query?.read, is.oneOf('list', 'thread', 'stream'));
+      return joinSlices((from) => access.threads(query, from));
+    },
     callback: (token, data) => callback(access, token, data),
     approve: (id, options) => decide('approve', id, options),
     reject: (id, options) => decide('reject', id, options),

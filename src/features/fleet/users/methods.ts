@@ -29,6 +29,11 @@ export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
 /** What `chatStore` needs in order to delete a chat. */
 type DeletesThreads = { deleteThread(deletion: ThreadDeletion): Promise<unknown> };
 
+function checkDeletion(deletion: ThreadDeletion): ThreadDeletion {
+  checkArgument('deleteThread', 'deletion.ids', deletion?.ids, is.rule('a list', Array.isArray));
+  return deletion;
+}
+
 type ForgetOptions = ForgetUserOptions & OnBehalf;
 
 const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
@@ -86,7 +91,7 @@ export function applicationMethods(
   flow: Pick<Flow, 'signal'>,
 ): DeletesThreads & ServedUsers & Pick<Flow, 'signal'> {
   return {
-    deleteThread: (deletion) => service.performUserTask({ do: 'delete-thread', deletion }),
+    deleteThread: async (deletion) => service.performUserTask({ do: 'delete-thread', deletion: checkDeletion(deletion) }),
     forgetUser: (user, by) => service.forgetUser(user, by),
     exportUser: (user) => service.exportUser(user),
     async signal(id: string, given: unknown, ...rest: unknown[]) {
@@ -114,7 +119,7 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
     return (await import('./jobs.ts')).runJob((job) => request({ op, ...options, user, ...job }));
   };
   return {
-    deleteThread: (deletion) => askRemoteFleet(request, { do: 'delete-thread', deletion }),
+    deleteThread: async (deletion) => askRemoteFleet(request, { do: 'delete-thread', deletion: checkDeletion(deletion) }),
     async forgetUser(user, given) {
       const options = checkedOptions(given);
       const erasure = await ask<Omit<UserErasure, 'commonMemories'> & Partial<UserErasure>>(

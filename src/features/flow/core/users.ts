@@ -1,6 +1,7 @@
 /** The end user of a message: named by a field of its contract, or else inherited from the message that caused it. */
 import { canonicalJson, getField } from '../../../core/kernel/index.ts';
-import { type Contract, type Envelope, userKey } from '../../../core/protocol/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
+import { userKey } from '../../../core/protocol/user-key.ts';
 import type { FlowMessage } from './run-payload.ts';
 
 const SESSION_PREFIX = 'user:';
