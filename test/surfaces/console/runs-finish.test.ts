@@ -56,7 +56,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.see('ready', '.page-head');
     await ui.until(async () => expect((await api.request('GET', '/runs/1')).body.phase).toBe('finished'));
     await ui.press('Land…');
-    await ui.see('blank.2', 'dialog');
+    await ui.see('blank.2', '.land-changes');
     await ui.press('Land');
     await ui.see('landed', '.page-head');
     expect(readFileSync(join(project.top, 'README.md'), 'utf8')).toContain(`(${loser.agent})`);
