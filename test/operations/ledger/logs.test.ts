@@ -84,7 +84,7 @@ describe('a receipt that lies', () => {
   const tasks = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'task'`;
   it.each([
     [run(`replace(value, '"spent":0', '"spent":7')`), 'micro-units spent: 7, but the ledger has 0'],
-    [run(`replace(value, '"landed":1', '"landed":2')`), 'tasks landed: 2, but the ledger has 1'],
+    [run(`replace(value, '"landed":1', '"landed":2')`), 'finished tasks: 2, but the ledger has 1'],
     [run(`replace(value, '"reason":"done"', '"reason":"drained"')`), 'finished, drained'],
     [tasks(`replace(value, '"state":"landed"', '"state":"open"')`), 'though its task is open'],
     [tasks(`replace(value, '"outcome":"landed"', '"outcome":"refused"')`), 'outcome: "refused", but the ledger has "landed as'],
