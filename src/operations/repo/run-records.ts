@@ -56,7 +56,8 @@ export async function listRuns(site: Site, isListed: (run: string) => boolean = 
   for (const run of runs.filter(isListed)) {
     const outline = await readOutline(site, run);
     const empty = { startedAt: 0, tasks: 0, landed: 0, branch: `skein/${run}` };
-    rows.push(outline.ok ? outline.value.row : { run, phase: 'unreadable', reason: outline.problem.what, ...empty });
+    // The directory names the run, even if its store is a copy of another's.
+    rows.push(outline.ok ? { ...outline.value.row, run } : { run, phase: 'unreadable', reason: outline.problem.what, ...empty });
   }
   return rows;
 }

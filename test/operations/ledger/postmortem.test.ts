@@ -96,7 +96,7 @@ it('the post-mortem of a run has its failed attempts and its landing', { timeout
   await documentOf(project, `skein run tasks.md --agent 'sh:echo "$SKEIN_TASK" | grep Greet > hello.txt' --check true`, 1);
   const { impact, timeline } = await documentOf(project, 'skein postmortem 1');
   expect([impact.failure.count, impact.completed.count]).toEqual([3, 1]);
-  expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task fail did not land/);
+  expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task fail did not pass/);
 });
 
 describe('from the entries of several hosts', () => {
