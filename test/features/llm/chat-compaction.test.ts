@@ -70,6 +70,21 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     expect(requests.slice(2).map((body) => JSON.stringify(body).includes('receipt A'))).toEqual([true, false, true, true]);
   });
 
+  it.each([{}, { user: 'ann' }])('reaches a much smaller model with one shorter trial in each turn (%j)', async (sender) => {
+    let context = Infinity;
+    const { url, requests } = await modelServer((body) => (chars(body) > context ? { status: 400 } : { text: 'Done' }));
+    const support = sdk.chatAgent(url, {});
+    const app = await opened(fleet({ name: 'shop', agents: [support] }));
+    const say = (text) => app.call(support.contract, { chat: 'a', text, ...sender }).catch(() => 'failed');
+    for (const length of [60_000, 20_000, 5_000, 500]) await say(`about ${length} `.padEnd(length, 'x'));
+    context = 3_000;
+    const answers = [];
+    for (const text of 'abcd') answers.push(await say(text));
+    expect(answers).toEqual(['failed', 'failed', 'Done', 'Done']);
+    expect(requests).toHaveLength(4 + 3 * 2 + 1);
+    expect(JSON.stringify(requests.at(-1))).toContain('about 500 ');
+  });
+
   it("uses the user's rule, whose steps are stored", async () => {
     let summaries = 0;
     const compact = async (turns, { ctx }) => {

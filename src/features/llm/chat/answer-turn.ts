@@ -14,6 +14,7 @@ import { type FinishedMessage, FinishedMessages } from './finished-messages.ts';
 import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts';
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
+import { RejectedTrials } from './rejected-trials.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
 import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
 import { questionId, writeEarlier } from './turn-stream.ts';
@@ -80,13 +81,13 @@ export async function answerTurn<Item, O extends DurableOptions>(
   turnMessages.add(ctx.message);
   const { skeinThread: name, skeinChange: change, ...sent } = given;
   const user = userTag(given.chat, ctx.message.user);
-  // In a group, somebody else may have used the key of this user's own chat before its first turn.
+  // In a group, another user may have used the key of this user's own chat before its first turn.
   const isForeign =
     chat.group === true && name !== undefined && (stateCtx.state.find(({ onlyUser }) => onlyUser)?.onlyUser ?? user) !== user;
   const state = isForeign ? [] : stateCtx.state;
   const last = state.at(-1);
   const isOneUser = last === undefined || last.onlyUser === user;
-  const compaction = new Compaction(ctx, sdk.format, chat);
+  const compaction = new Compaction(ctx, sdk.format, chat, new RejectedTrials(ctx, given.chat, last?.id));
   // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
   if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
     const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);

@@ -7,6 +7,7 @@ import type { AgentContext } from '../../flow/context.ts';
 import { asFinal } from '../../flow/failures.ts';
 import { failedCall, restoreFailure } from '../call-failures.ts';
 import { compactTurns, type HistoryFormat, type SizeLimit } from './compaction-rule.ts';
+import type { RejectedTrials } from './rejected-trials.ts';
 import { asObject } from './requests.ts';
 
 /** The rest of the limit is left for the ids of the turns. */
@@ -21,8 +22,10 @@ const TOO_LONG_CODES: ReadonlySet<unknown> = new Set(['context_length_exceeded',
 const CONTENT_TOO_LARGE = 413;
 /** Other providers report a prompt that is too long like any invalid request, and give the reason only in words. */
 const INVALID_REQUEST: ReadonlySet<unknown> = new Set([400, 422]);
-/** There is only one trial, so it has to fit a common context even if the history is many times larger, as after an import. */
+/** A turn has one trial, so it has to fit a common context even if the history is many times larger, as after an import. */
 const TRIAL_TOKENS_MAX = 128_000;
+/** After a rejected trial, the next turn tries this share of it. */
+const NEXT_TRIAL_SHARE = 0.25;
 
 /** The second argument of a `CompactionRule`. */
 export interface CompactionContext<Item> extends SizeLimit<Item> {
@@ -57,10 +60,17 @@ export class Compaction<Item> {
   readonly #ctx: AgentContext;
   readonly #format: HistoryFormat<Item>;
   readonly #rule: CompactionRule<Item> | undefined;
+  readonly #trials: RejectedTrials;
   #maxTokens: number;
   #wasRejected = false;
 
-  constructor(ctx: AgentContext, format: HistoryFormat<Item>, { maxHistoryTokens, compact }: CompactionOptions<Item>) {
+  constructor(
+    ctx: AgentContext,
+    format: HistoryFormat<Item>,
+    { maxHistoryTokens, compact }: CompactionOptions<Item>,
+    trials: RejectedTrials,
+  ) {
+    this.#trials = trials;
     this.#ctx = ctx;
     this.#format = format;
     this.#rule = compact;
@@ -106,9 +116,15 @@ export class Compaction<Item> {
   /** Finds out with one shorter prompt whether a request was invalid for its length. If not, the history stays as it was. */
   async #tryShorter<R>(error: unknown, whole: Item[], rejected: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
     if (!isInvalidRequest(error) || !this.#ctx.patched('skein: try a shorter prompt')) throw error;
+    if (this.#rule === undefined && rejected.filter((item) => !hasRole(item, 'system')).length === 1) throw error;
+    const limit = await this.#ctx.step('history limit', async () =>
+      Math.min(limitBelow(rejected), TRIAL_TOKENS_MAX, Math.ceil(NEXT_TRIAL_SHARE * (await this.#trials.lowest()))),
+    );
+    // If the new message is too long by itself, the trial says nothing about the history.
+    const isTelling = estimateTokens(rejected.filter((item) => hasRole(item, 'user')).slice(-1)) < limit;
     const before = { maxTokens: this.#maxTokens, hasCompacted: this.hasCompacted };
     try {
-      this.#maxTokens = Math.min(limitBelow(rejected), TRIAL_TOKENS_MAX);
+      this.#maxTokens = limit;
       const shorter = await this.#fitPrompt(whole);
       if (estimateTokens(shorter) >= estimateTokens(rejected)) throw error;
       const response = await send(shorter);
@@ -117,9 +133,9 @@ export class Compaction<Item> {
     } catch (trialError) {
       this.#maxTokens = before.maxTokens;
       this.hasCompacted = before.hasCompacted;
-      if (trialError === error || !isInvalidRequest(trialError)) throw trialError;
+      if (!isInvalidRequest(trialError)) throw trialError;
     }
-    await this.#failUntilRetried(error);
+    await this.#failUntilRetried(error, isTelling ? limit : undefined);
     return this.callModel(whole, send);
   }
 
@@ -127,9 +143,12 @@ export class Compaction<Item> {
    * Throws the error, and returns once the turn's dead letter is retried. A retry repeats the last failed step, which must not be
    * the trial: after the cause is fixed, that would succeed and shorten a history that fits.
    */
-  async #failUntilRetried(error: unknown): Promise<void> {
+  async #failUntilRetried(error: unknown, rejectedLimit: number | undefined): Promise<void> {
     let isFirstRun = false;
-    await this.#ctx.step('keep history', () => void (isFirstRun = true));
+    await this.#ctx.step('keep history', () => {
+      isFirstRun = true;
+      if (rejectedLimit !== undefined) this.#trials.add(rejectedLimit);
+    });
     try {
       await this.#ctx.step('model rejected', () => {
         if (isFirstRun) throw failedCall(error, false);
