@@ -17,6 +17,7 @@
  * - `SignalWaits` takes signals back from waits that lost a `Promise.race`. Its `graph` records promises to see what is still
  * awaited. `unrecorded` hides this file's own promises from that graph.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { CancelledError, type Json } from '../../core/kernel/index.ts';
 import { BranchGuard } from './branch-guard.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
@@ -24,10 +25,14 @@ import { noteFailure, reportFailures } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
+  isNumbered,
   ITEMS,
+  type LoggedOperation,
   type Operation,
   type OperationKind,
   operationIdentity,
+  pathOfMap,
+  RACES,
   type StepEntry,
   StepLog,
   type StepRequest,
@@ -60,6 +65,8 @@ const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
 export class InvalidSignal extends Error {}
 
 const NO_PARTS: readonly Json[] = [];
+const ignore = (): Promise<void> => Promise.resolve();
+const scopes = new AsyncLocalStorage<{ readonly execution: Execution; readonly scope: string }>();
 
 export class Execution {
   readonly log: StepLog = new StepLog();
@@ -82,6 +89,8 @@ export class Execution {
   lastEnded = -1;
   /** The steps that the handler had not waited for when it returned. */
   abandoned: readonly StartedOperation[] = [];
+  /** The skipped steps whose idempotency keys `StepRunner` has yet to count, so that no later step gets one of them. */
+  skippedSteps: Pick<StartedOperation & LoggedOperation, 'name' | 'branch' | 'owner'>[] | undefined;
   readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
@@ -148,6 +157,46 @@ export class Execution {
   /** Makes the operations that start from now on unordered (see `operation-order.ts`), or with undefined ends that. */
   matchByName(which: Unordered | undefined): void {
     this.#order.unordered = which;
+  }
+
+  /** The scope of the calling code. */
+  get scope(): string | undefined {
+    const current = scopes.getStore();
+    return current?.execution === this ? current.scope : undefined;
+  }
+
+  /** Calls `run`, and stores the operations that it starts with this scope. */
+  inScope<T>(scope: string, run: () => T): T {
+    return scopes.run({ execution: this, scope }, run);
+  }
+
+  /** Starts an operation that its name identifies, whatever its position. */
+  anywhere<T>(owner: MapItem | undefined, start: () => T): T {
+    const order = owner?.order ?? this.#order;
+    order.isAnywhere = true;
+    try {
+      return start();
+    } finally {
+      order.isAnywhere = false;
+    }
+  }
+
+  /** Passes over a stored operation whose code is gone. If it still waits, it is abandoned like the loser of a race. */
+  skip(logged: LoggedOperation, owner: MapItem | undefined): void {
+    const { at, kind, name, branch, item } = logged;
+    const placed = { ...logged, isAfterIo: false, isUncertain: false };
+    const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, placed, logged, owner, -1, () => {});
+    skipped.state = 'abandoned';
+    void skipped.promise.then(ignore); // so that it is not reported as unawaited
+    this.started.set(at, skipped);
+    this.log.undelivered.delete(at);
+    this.items.unclaimed.delete(logged);
+    if (at < RACES) owner?.claimed.set(item!.index, at);
+    (owner?.order ?? this.#order).skip(logged);
+    if (kind === 'step') (this.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
+    const inItems = kind === 'map' ? this.items.storedItems(pathOfMap(logged)).flatMap((path) => this.items.drop(path)) : [];
+    for (const open of this.isReplaying || this.isOver ? [] : [logged, ...inItems])
+      if (open.state === 'begun' || open.state === 'paused') void this.send({ do: 'abandon', ...operationIdentity(open) });
   }
 
   /** The items of `ctx.map`. Read it only once the handler runs. */
@@ -295,6 +344,8 @@ export class Execution {
     const { at } = placed;
     const logged = this.log.operations.get(at);
     const started = createOperation(request, placed, logged, owner, this.#order.turn, this.#noteAwaited);
+    const { scope } = this;
+    if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
     this.created.push(started);
     if (isReplayed && this.#replay!.isOver) return started;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });

@@ -43,6 +43,8 @@ export function isUnordered(operation: Pick<Operation, 'branch'> | undefined): b
 export class OperationOrder {
   /** Applies to the operations that start while it is set. */
   unordered: Unordered | undefined;
+  /** While it is set, an operation takes the first position that is stored with its name, or else a free one. */
+  isAnywhere = false;
   readonly #log: Sequence;
   /** The order that keeps track of turns. The items of `ctx.map` share that of their handler. */
   readonly #root: OperationOrder;
@@ -58,6 +60,8 @@ export class OperationOrder {
   /** Whether the current turn was triggered by I/O outside steps. */
   #isInIoTurn = false;
   #unsteadyBranches: Set<string> | undefined;
+  /** The numbers, kinds and names of the skipped operations that have numbered labels. */
+  #skipped: Set<string> | undefined;
 
   constructor(log: Sequence, taken: ReadonlyMap<number, unknown>, root?: OperationOrder) {
     this.#root = root ?? this;
@@ -91,6 +95,11 @@ export class OperationOrder {
    * indexes, an empty string in sequential code, or null if the stack does not lead to the handler.
    */
   place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
+    if (this.isAnywhere && this.unordered === undefined) {
+      const at = this.#findUnclaimed((logged) => logged?.kind === kind && logged.name === name) ?? this.#firstFreePosition();
+      // The label keeps other operations from taking this position, in whichever order they start.
+      return { at, kind, name, branch: indexes || '+0', isAfterIo: false, isUncertain: false };
+    }
     const placed = this.#placeInOrder(kind, name, indexes);
     // The items of a map are stored below its position, and all have to start again.
     if (this.unordered === undefined || kind === 'map') return placed;
@@ -99,6 +108,13 @@ export class OperationOrder {
     const stored = this.#findUnclaimed((logged) => isSame(logged) && logged!.branch === branch, 0);
     if (stored === undefined && this.unordered === 'new' && isSame(this.#log.operations.get(placed.at))) return placed;
     return { ...placed, at: stored ?? this.#firstFreePosition(), branch };
+  }
+
+  /** Counts a stored operation that this run does not start, so that the others of its name keep their numbers. */
+  skip(logged: LoggedOperation): void {
+    const key = logged.kind + logged.name;
+    if (isNumbered(logged)) (this.#skipped ??= new Set()).add(logged.branch.slice(1) + key);
+    else if (logged.branch === '') this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
   }
 
   #placeInOrder(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
@@ -110,7 +126,8 @@ export class OperationOrder {
       const isUnsteady = this.#unsteadyBranches?.has(indexes) === true;
       return { at: this.#findByBranch(indexes), kind, name, branch: indexes, isAfterIo, isUncertain: false, isUnsteady };
     }
-    const count = this.#counts.get(kind + name) ?? 0;
+    let count = this.#counts.get(kind + name) ?? 0;
+    while (this.#skipped?.has(count + kind + name) === true) count += 1;
     this.#counts.set(kind + name, count + 1);
     const isHidden = isAfterIo && indexes === null;
     this.#isNumbering ||= isHidden;

@@ -22,6 +22,9 @@ export const executions: WeakMap<object, Execution> = new WeakMap();
 /** By the context of an item of `ctx.map`. */
 export const contextItems: WeakMap<object, MapItem> = new WeakMap();
 
+/** Whether this process has loaded an LLM adapter. Any handler may then write a step log that release 0.4.0 cannot replay. */
+export const adapters: { isLoaded: boolean } = { isLoaded: false };
+
 type Context = Pick<AgentContext, 'message'>;
 
 /** The name of an authorization that its data identifies. The hash tells parallel calls of one tool apart. */
@@ -29,13 +32,13 @@ export function authorizationName(tool: string, data: Json): string {
   return `authorize ${tool} ${sha256Hex(canonicalJson(data)).slice(0, 8)}`;
 }
 
-/** The stored operations of a context that this run has not reached yet, in their order. */
-export function operationsAhead(ctx: Context): LoggedOperation[] {
+/** The stored operations of a context that this run has not reached yet, in their order. A void one has to start again. */
+export function operationsAhead(ctx: Context, includesVoid = false): LoggedOperation[] {
   const execution = executions.get(ctx.message);
   if (execution?.isBehindLog !== true) return [];
   const path = contextItems.get(ctx)?.path;
   return [...execution.log.operations.values()]
-    .filter((logged) => !execution.started.has(logged.at) && logged.state !== 'void' && !isUnordered(logged))
+    .filter((logged) => !execution.started.has(logged.at) && (includesVoid || logged.state !== 'void') && !isUnordered(logged))
     .filter(({ item }) => item?.path === path)
     .toSorted((first, second) => first.at - second.at);
 }

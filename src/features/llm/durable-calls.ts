@@ -9,12 +9,13 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { type Decision, DECISION, type DecisionOptions } from '../flow/run-log.ts';
+import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/run-log.ts';
 import { failRunningStep, noteStepInput, runningStep } from '../flow/step-runner.ts';
 import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
+import { InlineCall } from './inline-tools.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
@@ -22,6 +23,8 @@ import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, 
 import { countingUsage, unobserved, type UsageAccount } from './tool-usage.ts';
 
 export { currentStep, type ToolCall } from './tool-step.ts';
+
+adapters.isLoaded = true;
 
 const CHARS_PER_TOKEN = 4;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
@@ -136,6 +139,8 @@ export class DurableCalls {
   readonly #prompts: PromptLog;
   readonly #sdk: () => object;
   readonly #tools: ToolSteps;
+  /** The ids of the calls whose real output is only in the stream, where nothing may replace it. */
+  readonly #lostResults = new Set<string>();
   readonly #account: UsageAccount = {
     spend: (report) => this.#ctx.spend(report),
     findPrice: (model) => this.#givenPrice(model),
@@ -311,21 +316,27 @@ export class DurableCalls {
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>
       void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
+    const execution = runningStep() === undefined ? executions.get(this.#ctx.message) : undefined;
+    const inline =
+      execution && new InlineCall(this.#ctx, execution, fromPage === undefined ? call : { ...call, isOutdated: false });
+    const runInline = (): unknown => run(callerSignal, (preliminary) => call.onProgress?.([preliminary]));
     let output: unknown;
     try {
-      output = await (options === false || fromPage !== undefined || call.isAgent === true
-        ? run(callerSignal, (one) => call.onProgress?.([one]))
+      output = await (options === false || fromPage !== undefined || call.isAgent === true || inline?.wasInline === true
+        ? (inline?.run(runInline) ?? runInline())
         : this.#tools.run(call, options, callerSignal, run, show));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
     }
+    if (inline?.isResultLost === true) this.#lostResults.add(toolCallId);
     if (call.isWithheld !== true) this.showOutput(toolCallId, output);
     return output;
   }
 
   /** Writes the output of a tool call to the stream. */
   showOutput(toolCallId: string, output: unknown): void {
+    if (this.#lostResults.delete(toolCallId)) return;
     const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
     const shown = isShown
       ? (output ?? null)

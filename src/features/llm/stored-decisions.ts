@@ -9,7 +9,7 @@ import { currentBranch } from '../flow/call-sites.ts';
 import type { AgentContext } from '../flow/context.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
 import { authorizationName, contextItems, operationsAhead } from '../flow/run-log.ts';
-import { toJson, type ToolCall } from './tool-step.ts';
+import { readParsedInput, toJson, type ToolCall, toolStepName } from './tool-step.ts';
 
 const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;
 const REASON_CHARS_MAX = 400;
@@ -72,6 +72,14 @@ export class StoredDecisions {
     return { name: found.name, wasAsked: tag !== undefined, tag, isPreceded };
   }
 
+  /** The input with which a finished call has run. Undefined if it has to be parsed again, as when the parser has run steps. */
+  parsedInput(call: ToolCall): unknown {
+    const decision = this.find(call);
+    if (decision?.isPreceded !== false || !decision.name.includes(callKey(call))) return undefined;
+    const step = operationsAhead(this.#ctx).find(({ name }) => name === 'model' || name === toolStepName(call));
+    return step?.name === 'model' ? undefined : readParsedInput(step?.ending?.value, call.input);
+  }
+
   /** The next decision, if release 0.4.0 has stored it for this tool. Only for an SDK that decides one call after the other. */
   findNext(tool: string): StoredDecision | undefined {
     const next = this.#nextCall();
@@ -130,6 +138,16 @@ export function taggedReason(reason: string, tag: string): string {
 export function notRun(tool: string, cause: 'gone' | 'changed'): string {
   const reason = cause === 'gone' ? 'it is no longer available' : 'it has changed and no longer accepts this input';
   return `The tool ${tool} did not run, because ${reason}.`;
+}
+
+/** Whether a tool's output is from `notRun`, where its name may follow that of a namespace. */
+export function isNotRun(output: unknown, tool: string): boolean {
+  const text = typeof output === 'string' ? output.replace(/^The tool \S+\./, 'The tool ') : undefined;
+  return [notRun(tool, 'gone'), notRun(tool, 'changed')].some((notice) => notice === output || notice === text);
+}
+
+export function isDecision(logged: LoggedOperation): boolean {
+  return parseName(logged) !== undefined;
 }
 
 /** Providers repeat ids, so the key covers the model's arguments too. Equal calls take their decisions in order. */

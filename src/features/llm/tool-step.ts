@@ -1,5 +1,6 @@
 /** Runs a tool as a step, which stores its output or error together with its progress and its changes to the run's context. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { isDeepStrictEqual } from 'node:util';
 import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { isFinal } from '../flow/failures.ts';
@@ -11,7 +12,7 @@ import { failedCall, restoreFailure } from './call-failures.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
 
-/** A stored result with this field holds the changes to the context, or null. Its other fields are `output` and `progress`. */
+/** A stored result with this field holds the changes to the context, or null. Its other fields are `output`, `progress` and `input`. */
 const CHANGES_FIELD = '$skein:context';
 const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
 const PROGRESS_CHARS_MAX = 1_000_000;
@@ -93,7 +94,7 @@ export class ToolSteps {
     run: RunTool,
     show: (output: unknown) => void,
   ): Promise<unknown> {
-    const name = call.stepName ?? `${call.name.slice(0, NAME_CHARS_MAX)} ${call.id.slice(1 - NAME_CHARS_MAX)}`;
+    const name = toolStepName(call);
     const attempt = (step: Step): Promise<unknown> => this.#attempt(call, step, callerSignal, run, show);
     let stored: unknown;
     try {
@@ -111,13 +112,14 @@ export class ToolSteps {
   }
 
   async #attempt(
-    { name, input, context }: ToolCall,
+    { name, input, modelInput, context }: ToolCall,
     step: Step,
     callerSignal: AbortSignal | undefined,
     run: RunTool,
     show: (output: unknown) => void,
   ): Promise<unknown> {
     noteStepInput(() => parseToolValue(toJson(input)));
+    const parsed = modelInput === undefined ? undefined : inputToStore(input, modelInput);
     let tracker = this.#trackerFor(context);
     const end = <T>(mayRepeat: boolean, store: (changes: ContextChanges | undefined) => T): T => {
       const ending = tracker;
@@ -157,9 +159,9 @@ export class ToolSteps {
       step.signal.removeEventListener('abort', abandon);
     }
     return end(false, (changes) =>
-      changes === undefined && progress.length === 0 && getField(output, CHANGES_FIELD) === undefined
+      changes === undefined && parsed === undefined && progress.length === 0 && getField(output, CHANGES_FIELD) === undefined
         ? output
-        : { [CHANGES_FIELD]: changes ?? null, output, ...(progress.length > 0 && { progress }) },
+        : { [CHANGES_FIELD]: changes ?? null, output, ...parsed, ...(progress.length > 0 && { progress }) },
     );
   }
 
@@ -180,6 +182,28 @@ export class ToolSteps {
   }
 }
 
+export function toolStepName({ stepName, name, id }: ToolCall): string {
+  return stepName ?? `${name.slice(0, NAME_CHARS_MAX)} ${id.slice(1 - NAME_CHARS_MAX)}`;
+}
+
+/** An input is stored only if the schema has changed the model's arguments. It is null if it cannot be stored. */
+function inputToStore(input: unknown, modelInput: string): { readonly input: unknown } | undefined {
+  if (isDeepStrictEqual(input, parseToolValue(modelInput.trim() || '{}'))) return undefined;
+  try {
+    return { input: decodeValue(encodeValue(input, 'the input')) };
+  } catch {
+    return { input: null };
+  }
+}
+
+/** The input in the logged value of a tool's step, given the model's arguments. Undefined if that value is missing or in a blob. */
+export function readParsedInput(logged: Json | undefined, modelArguments: unknown): unknown {
+  if (typeof logged !== 'string') return undefined;
+  const stored = decodeValue(JSON.parse(logged) as Json);
+  const input = getField(stored, CHANGES_FIELD) === undefined ? undefined : getField(stored, 'input');
+  return input === undefined ? modelArguments : (input ?? undefined);
+}
+
 export function toJson(value: unknown): Json {
   return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
 }
@@ -187,7 +211,7 @@ export function toJson(value: unknown): Json {
 /**
  * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
  */
-function toStorable(output: unknown): unknown {
+export function toStorable(output: unknown): unknown {
   try {
     if (output !== undefined) encodeValue(output, 'the output');
     return output;

@@ -3,8 +3,9 @@ import { cpSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import * as openai from '@openai/agents';
+import * as ai from 'ai';
 import * as aiSdk from 'skein/ai-sdk';
-import { fleet } from 'skein/fleet';
+import { agent as defineAgent, defineContract, fleet, Type } from 'skein/fleet';
 import * as openaiAgents from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
@@ -12,6 +13,7 @@ import { replayFlow } from '../../../src/features/flow/index.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { askedIn, eventually, lines, site } from './chat-client.ts';
 import { CASES, deployed, leaveWaiting, RELEASE_CASES } from './deploys.ts';
+import * as inline from './inline-tools.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
 
@@ -38,12 +40,12 @@ function desk() {
   };
 }
 
-async function underRelease(home, url) {
+async function underRelease(home, url, program = 'deploys.ts') {
   const release = newHome();
   execFileSync('sh', ['-c', `git archive ${RELEASE} src package.json | tar -x -C "$0"`, release], { cwd: CHECKOUT });
   symlinkSync(join(CHECKOUT, 'node_modules'), join(release, 'node_modules'));
-  for (const file of ['deploys.ts', 'sdks.ts']) cpSync(join(import.meta.dirname, file), join(release, file));
-  const args = ['--conditions=skein-source', 'deploys.ts', home, url];
+  for (const file of [program, 'sdks.ts']) cpSync(join(import.meta.dirname, file), join(release, file));
+  const args = ['--conditions=skein-source', program, home, url];
   return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: release })).stdout);
 }
 
@@ -88,10 +90,96 @@ async function expectContinued(start, cases) {
 it('a turn that waits for approval continues after each kind of deploy', () => expectContinued(leaveWaiting, CASES));
 
 it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues after them too', () =>
-  expectContinued(underRelease, RELEASE_CASES),
+  expectContinued((home, url) => underRelease(home, url), RELEASE_CASES),
+);
+
+async function expectInlineContinued(start, skippedResult) {
+  const call = (...names) => ({ calls: names.map((name) => [name, { order: 'A' }]) });
+  const { url } = await modelServer((body) => {
+    const told = results(body);
+    if (body.messages[0].content === 'inner') return told.length === 0 ? call('file') : { text: 'clerk done' };
+    return { 0: call('clerk', 'lookup'), 2: call('refund') }[told.length] ?? { text: JSON.stringify(told) };
+  });
+  const home = newHome();
+  const { ids, keys } = await start(home, url);
+  // The first round replays the new code, and the second also what that has stored.
+  for (const round of [1, 2]) {
+    const { app, agents } = await inline.deployed(home, url, true, keys);
+    onTestFinished(() => app.close());
+    expect.soft((await replayFlow({ home, name: 'shop', agents })).failing).toBeUndefined();
+    for (const { id, data } of await app.approvals()) if (round === 2 || data.tool === 'file') await app.approve(id);
+    const refunds = async () => (await app.approvals()).filter(({ data }) => data.tool === 'refund');
+    if (round === 1) await eventually(async () => [(await refunds()).length, await app.deadLetters()]).toEqual([ids.length, []]);
+    for (const [i, { name, waits, deploy }] of round === 2 ? inline.CASES.entries() : []) {
+      const isStopped = waits === 'inside' && deploy !== 'kept';
+      const shown = isStopped ? 'did not finish' : 'clerk done';
+      const told = isStopped || deploy === 'kept' ? shown : skippedResult;
+      const answer = await app.result(ids[i], { timeoutMs: 10_000 }).then(JSON.parse, (error) => error.message);
+      expect.soft(answer, name).toEqual([expect.stringContaining(told), 'lookup done', 'refund done']);
+      if (!Array.isArray(answer)) continue;
+      const chunks = (await Array.fromAsync(app.stream(ids[i]))).flatMap(({ data }) => data ?? []);
+      const { toolCallId } = chunks.find(({ toolName }) => toolName === 'clerk');
+      const outputs = chunks.filter((chunk) => chunk.toolCallId === toolCallId && chunk.type.startsWith('tool-output'));
+      expect.soft(outputs, name).toMatchObject([{ output: expect.stringContaining(shown) }]);
+    }
+    await app.close();
+  }
+  expect(keys.filter((key, i) => keys.indexOf(key) !== i)).toEqual([]);
+  expect(keys).toHaveLength(3.5 * ids.length);
+}
+
+it('a turn continues after a deploy changes a tool with inner steps', () =>
+  expectInlineContinued(inline.leaveWaiting, 'clerk done'));
+
+it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues without inner steps too', () =>
+  expectInlineContinued((home, url) => underRelease(home, url, 'inline-tools.ts'), 'has run, but'),
 );
 
 describe.each(SDKS)('with $name', ({ chatAgent }) => {
+  it('a tool that is no step stays refused in the next replay', async () => {
+    const replies = [{ calls: [['refund', { order: 'A' }]] }, { calls: [['repay', { order: 'A' }]] }];
+    const { url } = await modelServer((body, number) => replies[number - 1] ?? { text: results(body).join() });
+    const repay = { needsApproval: true, execute: () => 'done' };
+    const define = (schema) =>
+      chatAgent(url, { repay, refund: { ...repay, inputSchema: schema, parameters: schema } }, { toolSteps: { refund: false } });
+    const home = newHome();
+    const support = define(z.object({ order: z.string() }));
+    let app = await shop(support, home);
+    const { id } = await app.send(support.contract, { chat: 'a', text: 'go' });
+    for (const tool of ['refund', 'repay']) {
+      await eventually(() => app.approvals()).toMatchObject([{ data: { tool } }]);
+      await app.close();
+      app = await shop(define(z.object({ order: z.number() })), home);
+      await app.approve((await app.approvals())[0].id);
+    }
+    expect(await app.result(id)).toMatch(/did not run, because it has changed.*,done/);
+  });
+
+  it('a finished call keeps its input, and is not parsed again', async () => {
+    const { url, requests } = await modelServer((_, number) =>
+      number < 3 ? { calls: [[number === 1 ? 'lookup' : 'refund', { order: 'A' }]] } : { text: 'Done' },
+    );
+    const parsed = new Set();
+    const define = (unit) => {
+      const schema = z.object({ order: z.string().refine(() => parsed.add(unit)), unit: z.string().default(unit) });
+      const execute = () => 'done';
+      return chatAgent(url, {
+        lookup: { inputSchema: schema, parameters: schema, execute },
+        refund: { needsApproval: true, execute },
+      });
+    };
+    const home = newHome();
+    const old = await shop(define('usd'), home);
+    const { id } = await old.send(define('usd').contract, { chat: 'a', text: 'go' });
+    await eventually(() => old.approvals()).toHaveLength(1);
+    await old.close();
+    const app = await shop(define('eur'), home);
+    await app.approve((await app.approvals())[0].id);
+    await app.result(id);
+    expect([...parsed]).toEqual(['usd']);
+    expect(requests[2].messages.slice(0, -2)).toEqual(requests[1].messages);
+  });
+
   it.each([
     ['no longer need approval', { refund: { execute: ({ order }) => order }, repay: { execute: ({ order }) => order } }, /^A,B$/],
     ['are gone', {}, /did not run.*,.*repay/],
@@ -165,6 +253,30 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     });
     expect((await response.text()).match(/\w+-step|Friday/g)).toEqual(['start-step', 'Friday', 'finish-step']);
   });
+});
+
+it('streamText continues without a sub-agent that has finished', async () => {
+  const call = (...names) => ({ calls: names.map((name) => [name, {}]) });
+  const replies = [call('clerk', 'lookup'), { text: 'filed' }, call('refund')];
+  const { url } = await modelServer((body, number) => replies[number - 1] ?? { text: results(body).toSorted().join() });
+  const Ask = defineContract('ask', Type.String(), { result: Type.String() });
+  const define = (hasClerk) =>
+    defineAgent('desk', { offers: [Ask] }, async (prompt, ctx) => {
+      const settings = { model: aiModel(url), prompt, stopWhen: ai.stepCountIs(5) };
+      const tool = (execute, needsApproval) => ({ inputSchema: z.object({}), execute, needsApproval });
+      const clerk = tool(async () => await ai.streamText(aiSdk.durable(ctx, settings)).text);
+      const tools = { ...(hasClerk && { clerk }), lookup: tool(() => 'found'), refund: tool(() => 'refunded', true) };
+      return await ai.streamText(aiSdk.durable(ctx, { ...settings, tools }, { toolSteps: hasClerk ? { clerk: false } : {} }))
+        .text;
+    });
+  const home = newHome();
+  const old = await shop(define(true), home);
+  const { id } = await old.send(Ask, 'go');
+  await eventually(() => old.approvals()).toHaveLength(1);
+  await old.close();
+  const app = await shop(define(false), home);
+  await app.approve((await app.approvals())[0].id);
+  expect(await app.result(id)).toBe('filed,found,refunded');
 });
 
 it('two calls with one id in one response keep their own inputs across a deploy', async () => {

@@ -1,8 +1,9 @@
 /**
  * Gets the stored tool calls of a replay past the SDK's parser, although their tools have changed or are gone. A finished call then
- * has its stored result. Any other runs only if the current schema accepts it, with the values that its approver saw.
+ * has its stored input and result. Any other runs only if the current schema accepts it, with the values that its approver saw.
  */
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { ToolSet } from 'ai';
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { parseToolValue } from '../../flow/model-messages.ts';
@@ -36,6 +37,9 @@ export class ChangedTools {
   /** The inputs that the parser is about to accept unchecked, by the token that it gets in their place. */
   readonly #passes = new Map<unknown, object>();
   readonly #refusals = new WeakMap<object, string>();
+  /** The calls of the last response that the parser has yet to see. A finished one has the input with which it ran. */
+  #unparsed: { readonly name: string; readonly input: unknown; readonly parsed: unknown }[] = [];
+  readonly #restored = new WeakSet<object>();
 
   constructor(decisions: StoredDecisions) {
     this.#decisions = decisions;
@@ -52,7 +56,9 @@ export class ChangedTools {
     const repair = this.#wrapRepair(settings.repairToolCall ?? settings.experimental_repairToolCall);
     const refinements = Object.entries(settings.experimental_refineToolInput ?? {}).map(([name, refine]) => [
       name,
-      refine && ((input: unknown): unknown => (this.findRefusal(input) === undefined ? refine(input) : input)),
+      refine &&
+        ((input: unknown): unknown =>
+          this.findRefusal(input) === undefined && !this.#restored.has(input as object) ? refine(input) : input),
     ]);
     return {
       ...this.activate(settings),
@@ -82,6 +88,12 @@ export class ChangedTools {
     const calls = content.filter((part) => part.type === 'tool-call');
     for (const { toolCallId, toolName, input } of calls)
       this.#calls.set(toolCallId + toolName, { input, isOnly: calls.filter((call) => call.toolName === toolName).length === 1 });
+    if (this.#stored.size === 0) return;
+    this.#unparsed = calls.map(({ toolCallId: id, toolName: name, input: modelInput }) => {
+      const input = parseToolValue(modelInput.trim() || '{}');
+      const isUnique = calls.filter(({ toolCallId }) => toolCallId === id).length === 1;
+      return { name, input, parsed: isUnique ? this.#decisions.parsedInput({ id, name, input, modelInput }) : undefined };
+    });
   }
 
   /** The arguments of a call as the model wrote them. */
@@ -105,6 +117,12 @@ export class ChangedTools {
     const inputSchema = jsonSchema(() => schema.jsonSchema, {
       validate: (value) => {
         if (this.#passes.has(value)) return { success: true, value: this.#passes.get(value) };
+        const index = this.#unparsed.findIndex((call) => call.name === name && isDeepStrictEqual(call.input, value));
+        const parsed = index < 0 ? undefined : this.#unparsed.splice(index, 1)[0]!.parsed;
+        if (isPlainObject(parsed)) {
+          this.#restored.add(parsed);
+          return { success: true, value: parsed };
+        }
         if (this.#isGone(name)) return { success: false, error: gone() };
         return schema.validate?.(value) ?? { success: true, value };
       },

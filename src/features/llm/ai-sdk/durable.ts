@@ -191,6 +191,7 @@ function durableSettings(
         id,
         name,
         input,
+        modelInput: changed.modelInput(id, name),
         isOutdated: refusal !== undefined,
         isDynamic: tool.type === 'dynamic',
         context,
@@ -199,7 +200,7 @@ function durableSettings(
       // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
       // if another tool calls this tool.
       if (!authorized.delete(id + name)) {
-        const verdict = await calls.authorize({ ...call, modelInput: changed.modelInput(id, name) }, {});
+        const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
         approved ??= verdict.approved?.input;
       }
