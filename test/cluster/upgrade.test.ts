@@ -17,8 +17,6 @@ import {
 import { Ask, fleet, person } from '../../src/index.ts';
 import { shard } from '../../src/shards.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
-import { modelServer } from '../features/llm/model-server.ts';
-import { SDKS } from '../features/llm/sdks.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
@@ -88,17 +86,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await removeNode(database, 'shop', 's');
     const app = await cluster.open(fleet({ name: 'shop', agents }));
     expect((await app.mesh.members()).map(({ name }) => name)).toContain('desk');
-  });
-
-  it('never runs a chat beside a node of 0.4.0', async () => {
-    const { cluster, database, writeOld } = await setUp();
-    const released = FEATURES.slice(0, FEATURES.indexOf('stored-chats'));
-    await writeOld(released);
-    const definition = fleet({ name: 'shop', agents: [SDKS[0].chatAgent((await modelServer()).url, {}, {})] });
-    await expect(cluster.open(definition)).rejects.toThrow('the chat agent support: stop every earlier node');
-    await removeNode(database, 'shop', 's');
-    await cluster.open(definition);
-    await expect(writeOld(released)).rejects.toThrow(REFUSED);
   });
 
   it('lists the dead letters that any node writes, warns before the cap of 0.3.0, and reports its evictions', async () => {

@@ -9,6 +9,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
+import { adapters } from '../../flow/run-log.ts';
 import { describeHostRefusals } from './asker.ts';
 import { assignHosts } from './assignment.ts';
 import type { ClusterEvent, Labels } from './options.ts';
@@ -24,6 +25,7 @@ const HANDOVER_MS = 25_000; // how long running handlers get when a host moves t
  * - `unowned`: the cap on either wait while no other node has taken the host.
  */
 const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
+const STANDBY = 'it uses the LLM adapters, and waits until every node of Skein 0.4.0 or earlier has left';
 
 export interface HolderOptions {
   readonly database: Database;
@@ -31,6 +33,7 @@ export interface HolderOptions {
   readonly fleet: FleetSettings;
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
   readonly compressesJournal: () => boolean;
+  storesChats(): boolean;
   hasLease(): boolean;
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
   /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
@@ -54,6 +57,7 @@ export class PartitionHolder {
   #unplaced = new Map<string, string>();
   #noTakeoverUntil = 0;
   #isLeaving = false;
+  #wasOnStandby = false;
 
   constructor(options: HolderOptions) {
     const { database, fleet, node } = options;
@@ -66,7 +70,8 @@ export class PartitionHolder {
       compressesJournal: options.compressesJournal,
       fleet: fleet.name,
       leases: this.#leases,
-      hasLease: () => options.hasLease(),
+      // A handler that imports an adapter ends the tenancy before its next operation.
+      hasLease: () => options.hasLease() && !this.#isOnStandby,
       inTurn(task) {
         const running = taskQueue.then(task);
         taskQueue = running.catch(() => {});
@@ -81,11 +86,17 @@ export class PartitionHolder {
     return this.#isLeaving;
   }
 
+  /** An earlier node would fail the turns that this one stores, and any partition can move to it. So it keeps them all. */
+  get #isOnStandby(): boolean {
+    return adapters.isLoaded && !this.#options.storesChats();
+  }
+
   /** The hosts that this node is willing to own, and its reasons for refusing the others. Both are published in the roster. */
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
-      return [name, missingLabels(labels, this.#options.node.labels) ?? (refusal && errorMessage(refusal.error))] as const;
+      const problem = this.#isOnStandby ? STANDBY : refusal && errorMessage(refusal.error);
+      return [name, missingLabels(labels, this.#options.node.labels) ?? problem] as const;
     });
     return {
       accepts: reasons.filter(([, why]) => why === undefined).map(([name]) => name),
@@ -129,6 +140,11 @@ export class PartitionHolder {
     const { node, fleet } = this.#options;
     // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
     if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
+    if (this.#hosts.size > 0 && this.#wasOnStandby !== this.#isOnStandby) {
+      this.#wasOnStandby = this.#isOnStandby;
+      if (this.#isOnStandby) this.#options.emit('notice', 'info', `this node takes no partitions yet: ${STANDBY}`);
+      this.#options.onChange();
+    }
     const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
       const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
@@ -141,7 +157,7 @@ export class PartitionHolder {
           held.isLeaving = true;
           held.tenancy.drain(HANDOVER_MS);
         }
-      } else if (isAssignedHere && !this.#isLeaving && !this.#refusals.has(host)) {
+      } else if (isAssignedHere && !this.#isLeaving && !this.#isOnStandby && !this.#refusals.has(host)) {
         // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);

@@ -1,0 +1,108 @@
+import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { chatStore } from 'skein/ai-sdk';
+import { describe, expect, it } from 'vitest';
+import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
+import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
+import { lines, site } from '../features/llm/chat-client.ts';
+import { modelServer } from '../features/llm/model-server.ts';
+import { Ask, defineShop } from './chat-shop.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+
+const CHECKOUT = join(import.meta.dirname, '../..');
+const released = process.env.SKEIN_TEST_RELEASED;
+
+/** Copies the installed release into a project that has the SDKs, and returns its program. */
+function installRelease(project) {
+  const [, installed, program] = /^(.*\/node_modules\/skein)\/(.*)$/.exec(realpathSync(released));
+  const modules = join(project, 'node_modules');
+  mkdirSync(modules, { recursive: true });
+  for (const name of readdirSync(join(CHECKOUT, 'node_modules')).filter((entry) => entry !== 'skein'))
+    symlinkSync(join(CHECKOUT, 'node_modules', name), join(modules, name));
+  cpSync(installed, join(modules, 'skein'), { recursive: true });
+  cpSync(join(import.meta.dirname, 'chat-shop.ts'), join(project, 'chat-shop.ts'));
+  return join(modules, 'skein', program);
+}
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with LLM adapters', { timeout: 300_000 }, () => {
+  const servers = useCluster();
+
+  it('stores no call beside an earlier node, even if only the handler imports the adapter', async () => {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
+    const { url, requests } = await modelServer();
+    const { database } = await cluster.join('other');
+    const settings = await ensureFleetSettings(database, 'shop', cluster.settings);
+    const features = FEATURES.slice(0, FEATURES.indexOf('stored-chats'));
+    const old = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {}, features };
+    await writeNode(database, { ...settings, leaseMs: 3_600_000 }, old);
+    const source = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+      const Ask = defineContract('ask', Type.String(), { result: Type.String() });
+      const desk = agent('desk', { offers: [Ask] }, async (prompt, ctx) =>
+        (await import(${JSON.stringify(join(import.meta.dirname, 'chat-shop.ts'))})).answer('${url}', '', prompt, ctx));
+      export default fleet({ name: 'shop', agents: [desk] });`;
+    const node = await cluster.up(cluster.write('fleet.ts', source));
+    await cluster.skein(['send', 'ask', '"hello"', '--home', node.home]);
+    await node.waitFor(({ message }) => message.includes('no node can hold'));
+    expect([node.output, requests]).toEqual([expect.stringContaining('takes no partitions yet'), []]);
+    await removeNode(database, 'shop', 's');
+    await until(() => requests.length === 1);
+  });
+
+  it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, loses and doubles no turn and no tool call', async () => {
+    const cluster = await servers.create({ leaseMs: 10_000 });
+    const { url, requests } = await modelServer();
+    const refunds = cluster.write('refunds', '');
+    const cli = [installRelease(join(cluster.directory, 'old'))];
+    const source = `import { defineShop } from './chat-shop.ts'; export default defineShop('${url}', ${JSON.stringify(refunds)}).shop;`;
+    const file = cluster.write('old/fleet.ts', source);
+    const old = await Promise.all(['old-1', 'old-2'].map((node) => cluster.up(file, { node, cli })));
+    await cluster.balanced(2);
+    const { shop, support } = defineShop(url, refunds);
+    const app = await cluster.open(shop);
+    const page = await site(app).page('ann');
+    const orders = [];
+    const waiting = [];
+    /** Finishes the refunds that have waited since the previous stage, and leaves new ones waiting. */
+    const stage = async (name) => {
+      for (const { id } of await app.approvals()) await app.approve(id);
+      for (const { id } of waiting.splice(0)) expect(await app.result(id)).toContain('refunded');
+      if (name === undefined) return;
+      await page.sendMessage({ text: name });
+      orders.push(`chat-${name}`, `desk-${name}`);
+      waiting.push(await app.forUser('bob').send(support.contract, { chat: 'orders', text: `refund chat-${name}` }));
+      waiting.push(await app.send(Ask, `refund desk-${name}`));
+      await until(async () => (await app.approvals()).length === 2);
+    };
+    const said = [];
+    const stop = new AbortController();
+    const load = (async () => {
+      for (; !stop.signal.aborted; await sleep(200)) {
+        said.push(`note ${said.length}`);
+        await app.forUser('cy').call(support.contract, { chat: 'notes', text: said.at(-1) });
+      }
+    })();
+
+    await stage('a');
+    await old[0].kill();
+    await cluster.open(shop);
+    await stage('b');
+    expect((await cluster.balanced(3)).map(({ node }) => node)).toEqual(Array(4).fill('old-2'));
+    await old[1].kill();
+    await stage('c');
+    await stage();
+    stop.abort();
+    await load;
+
+    const history = async (user, chat) => lines(await chatStore(app, support).messages(user, chat));
+    const echoed = (texts) => texts.flatMap((text) => [text, `You said: ${text}`]);
+    expect(await history('ann', page.id)).toEqual(echoed(['a', 'b', 'c']));
+    expect(await history('cy', 'notes')).toEqual(echoed(said));
+    expect(await history('bob', 'orders')).toHaveLength(6);
+    const lastPrompt = requests.findLast(({ messages }) => messages.at(-1).content === said.at(-1));
+    expect(lastPrompt.messages.map(({ content }) => content)).toEqual(echoed(said).slice(0, -1));
+    expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.toSorted());
+    expect([requests.length, await app.deadLetters()]).toEqual([3 + said.length + 2 * orders.length, []]);
+    await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
+  });
+});
