@@ -1,12 +1,13 @@
 /**
  * Exports and applies the list of erasures, which carries them over a restore into empty state directories. It has hashes,
- * times and the ids of memories, but no user's id and no text.
+ * times, the ids of memories and messages, and revoked keys, but no user's id and no text.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import { connectCluster, openDatabase } from '../features/fleet/cluster/client.ts';
+import { addPendingChats, createErasureLog, mergeRevocations, readLog } from '../features/fleet/cluster/erasure-log.ts';
 import {
   addPendingErasures,
   addPendingMemories,
@@ -24,11 +25,13 @@ import { recordPath, recordPaths } from '../features/fleet/cluster/node-record.t
 import { markErasuresApplied } from '../features/fleet/cluster/restore-notice.ts';
 import { isLive, readRoster } from '../features/fleet/cluster/roster.ts';
 import { findStoredFleet, storedFleets } from '../features/fleet/cluster/settings.ts';
+import type { NodeInfo } from '../features/fleet/cluster/types.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { askRemoteFleet } from '../features/fleet/users/methods.ts';
-import { readErasures } from '../features/fleet/users/node-data.ts';
-import { askEmbeddedFleet, embeddedOutlines } from '../features/fleet/users/stopped.ts';
-import type { FleetTask } from '../features/fleet/users/types.ts';
+import { formatNote, noteId, readDeletedChats, readErasures } from '../features/fleet/users/erasure-file.ts';
+import { readLocalRevocations } from '../features/fleet/users/revocations.ts';
+import { askEmbeddedFleet, embeddedOutlines, repeatRevocations } from '../features/fleet/users/stopped.ts';
+import type { ChatNote, FleetTask, RevocationNote } from '../features/fleet/users/types.ts';
 import type { Database } from '../runtime/postgres/index.ts';
 import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
@@ -37,8 +40,12 @@ export type { FleetErasure };
 
 const LEASE_POLL_MS = 250;
 
+type InFleet<Note> = Note & { readonly fleet: string };
+
 export interface ErasureList {
   readonly erasures: readonly FleetErasure[];
+  readonly chats: readonly InFleet<ChatNote>[];
+  readonly revocations: readonly InFleet<RevocationNote>[];
   /** Every clustered fleet that the list covers, with the ids of its erased memories. */
   readonly clusters: readonly { readonly fleet: string; readonly memories: readonly string[] }[];
 }
@@ -47,6 +54,8 @@ export interface AppliedErasures {
   readonly fleet: string;
   readonly erasures: number;
   readonly memories: number;
+  readonly chats: number;
+  readonly revocations: number;
   /** True if no node of the cluster is up. The first one that starts then repeats the erasures. */
   readonly pending: boolean;
   readonly unreached: readonly string[];
@@ -61,21 +70,49 @@ export async function exportErasures(
   cluster: ClusterSettings,
   only: string | null,
 ): Promise<ErasureList & { readonly unreached: readonly string[] }> {
-  const isChosen = (fleet: string): boolean => fleet === (only ?? fleet);
-  const erasures = (await listUserErasures(home, cluster)).filter(({ fleet }) => isChosen(fleet));
-  const local = recordPaths(home).map((path) => basename(dirname(path)));
-  const stored = cluster.store === undefined ? [] : (await withDatabase(cluster, storedFleets)).map(({ name }) => name);
-  const clusters: ErasureList['clusters'][number][] = [];
+  const nodes = recordPaths(home).map((path) => ({ fleet: basename(dirname(path)), directory: dirname(path) }));
+  const embedded = embeddedOutlines(home).map(({ name }) => ({ fleet: name, directory: partitionDirectory(home, name, 0) }));
+  const isChosen = ({ fleet }: InFleet<object>): boolean => fleet === (only ?? fleet);
+  if (nodes.length + embedded.length === 0 && cluster.store === undefined)
+    throw new SkeinError('not-found', `there is no fleet in ${home}: pass --home or --store`);
+  const parts: Partial<ErasureList>[] = [];
   const unreached: string[] = [];
-  for (const fleet of new Set([...local, ...stored].filter(isChosen))) {
-    const found = [
-      await erasedInReplicas(home, fleet),
-      ...(stored.includes(fleet) ? [await erasedInDatabases(cluster, fleet)] : []),
-    ];
-    clusters.push({ fleet, memories: [...new Set(found.flatMap(({ erased }) => erased))].toSorted() });
-    unreached.push(...found.flatMap(({ problems }) => problems));
-  }
-  return { erasures, clusters, unreached };
+  const addMemories = (fleet: string, { erased, problems }: ErasedMemories): void => {
+    parts.push({ clusters: [{ fleet, memories: erased }] });
+    unreached.push(...problems);
+  };
+  const report = (error: unknown): never[] => {
+    unreached.push(errorMessage(error));
+    return [];
+  };
+  for (const { fleet, directory } of [...embedded, ...nodes].filter(isChosen))
+    parts.push({
+      erasures: inFleet(fleet, readErasures(directory)),
+      chats: inFleet(fleet, readDeletedChats(directory)),
+      revocations: inFleet(fleet, await readLocalRevocations(directory).catch(report)),
+    });
+  for (const { fleet } of nodes.filter(isChosen)) addMemories(fleet, await erasedInReplicas(home, fleet));
+  if (cluster.store !== undefined)
+    await withDatabase(cluster, async (database) => {
+      parts.push({ erasures: (await listErasures(database)).filter(isChosen) });
+      for (const { name: fleet } of await storedFleets(database)) {
+        if (!isChosen({ fleet })) continue;
+        const { erasures, chats } = await readLog(database, fleet);
+        const revocations = inFleet(fleet, await mergeRevocations(database, fleet, []));
+        parts.push({ erasures: inFleet(fleet, erasures), chats: inFleet(fleet, chats), revocations });
+        addMemories(fleet, await erasedInDatabases(cluster, fleet));
+      }
+    }).catch(report);
+  return { ...mergeLists(parts), unreached };
+}
+
+/** The list with which an operator says that nothing was erased or revoked since the database's backup. */
+export async function emptyErasureList(cluster: ClusterSettings, only: string | null): Promise<ErasureList> {
+  const fleets = await withDatabase(cluster, async (database) => {
+    const all = only === null ? await storedFleets(database) : [];
+    return all.length > 0 ? all : [await findStoredFleet(database, only ?? undefined)];
+  });
+  return mergeLists([{ clusters: fleets.map(({ name }) => ({ fleet: name, memories: [] })) }]);
 }
 
 async function erasedInDatabases(cluster: ClusterSettings, fleet: string): Promise<ErasedMemories> {
@@ -97,37 +134,59 @@ async function erasedInDatabases(cluster: ClusterSettings, fleet: string): Promi
   }
 }
 
-async function listUserErasures(home: string, cluster: ClusterSettings): Promise<FleetErasure[]> {
-  const directories = [
-    ...embeddedOutlines(home).map(({ name }) => [name, partitionDirectory(home, name, 0)] as const),
-    ...recordPaths(home).map((path) => [basename(dirname(path)), dirname(path)] as const),
-  ];
-  if (directories.length === 0 && cluster.store === undefined)
-    throw new SkeinError('not-found', `there is no fleet in ${home}: pass --home or --store`);
-  const all = [
-    ...directories.flatMap(([fleet, directory]) => readErasures(directory).map((one) => ({ fleet, ...one }))),
-    ...(cluster.store === undefined ? [] : await withDatabase(cluster, listErasures)),
-  ];
-  // Of two copies of an erasure, the one that says `common` wins.
-  all.sort((a, b) => Number(a.common === true) - Number(b.common === true));
-  return [...new Map(all.map((one) => [`${one.fleet} ${one.user} ${one.at}`, one])).values()].toSorted((a, b) => a.at - b.at);
+function inFleet<Note>(fleet: string, notes: readonly Note[]): InFleet<Note>[] {
+  return notes.map((note) => ({ fleet, ...note }));
 }
 
-/** Repeats those of the erasures that their fleets have not completed. */
-export async function applyErasures(home: string, cluster: ClusterSettings, list: ErasureList): Promise<AppliedErasures[]> {
+/** Of two copies of a note, the longer wins: an erasure that says `common`, or a revocation with its names. */
+function mergeLists(parts: readonly Partial<ErasureList>[]): ErasureList {
+  const distinct = <Note extends FleetErasure | InFleet<RevocationNote>>(notes: Note[], id: (note: Note) => string): Note[] => {
+    const byLength = notes.toSorted((a, b) => formatNote(a).length - formatNote(b).length);
+    return [...new Map(byLength.map((note) => [`${note.fleet} ${id(note)}`, note])).values()].toSorted((a, b) => a.at - b.at);
+  };
+  const erasures = parts.flatMap((part) => part.erasures ?? []);
+  const chats = parts.flatMap((part) => part.chats ?? []);
+  const revocations = parts.flatMap((part) => part.revocations ?? []);
+  const clusters = parts.flatMap((part) => part.clusters ?? []);
+  return {
+    erasures: distinct(erasures, noteId),
+    chats: distinct(chats, noteId),
+    revocations: distinct(revocations, ({ key }) => key),
+    clusters: Array.from(
+      Map.groupBy(clusters, ({ fleet }) => fleet),
+      ([fleet, found]) => ({
+        fleet,
+        memories: [...new Set(found.flatMap(({ memories }) => memories))].toSorted(),
+      }),
+    ),
+  };
+}
+
+/** Repeats what the list's fleets, or `only` one of them, have not completed. */
+export async function applyErasures(
+  home: string,
+  cluster: ClusterSettings,
+  list: ErasureList,
+  only: string | null,
+): Promise<AppliedErasures[]> {
   const results: AppliedErasures[] = [];
-  const byFleet = Map.groupBy(list.erasures, (one) => one.fleet);
-  for (const fleet of new Set([...byFleet.keys(), ...list.clusters.map((one) => one.fleet)])) {
-    const erasures = byFleet.get(fleet) ?? [];
-    const memories = list.clusters.flatMap((one) => (one.fleet === fleet ? one.memories : []));
+  const fleets = [...list.erasures, ...list.chats, ...list.revocations, ...list.clusters].map(({ fleet }) => fleet);
+  for (const fleet of new Set(fleets.filter((name) => name === (only ?? name)))) {
+    const isOwn = (entry: InFleet<object>): boolean => entry.fleet === fleet;
+    const own = {
+      erasures: list.erasures.filter(isOwn),
+      chats: list.chats.filter(isOwn),
+      revocations: list.revocations.filter(isOwn),
+    };
+    const memories = list.clusters.filter(isOwn).flatMap((entry) => entry.memories);
     // oxlint-disable-next-line no-await-in-loop -- one fleet at a time, because they may call each other
-    const unreached = await applyToFleet(home, cluster, fleet, erasures, memories).catch((error: unknown) => [
-      errorMessage(error),
-    ]);
+    const unreached = await applyToFleet(home, cluster, fleet, own, memories).catch((error: unknown) => [errorMessage(error)]);
     results.push({
       fleet,
-      erasures: erasures.length,
+      erasures: own.erasures.length,
       memories: memories.length,
+      chats: own.chats.length,
+      revocations: own.revocations.length,
       pending: unreached === null,
       unreached: unreached ?? [],
     });
@@ -140,39 +199,45 @@ async function applyToFleet(
   home: string,
   given: ClusterSettings,
   fleet: string,
-  list: readonly FleetErasure[],
+  { erasures, chats, revocations }: Omit<ErasureList, 'clusters'>,
   memories: readonly string[],
 ): Promise<string[] | null> {
   const task = {
     do: 'repeat',
-    erasures: list.map(({ user, at, common }) => ({ user, at, ...(common === true && { common }) })),
+    erasures: erasures.map(({ user, at, common }) => ({ user, at, ...(common === true && { common }) })),
+    chats,
   } as const;
   if (given.store === undefined) {
     // A node's record may name the database from before the restore.
     if (existsSync(recordPath(home, fleet))) throw new Error('it runs in a cluster: pass --store with the restored database');
     if (memories.length > 0) throw new Error('the list has memories of a cluster: pass --store with the restored database');
     if (!existsSync(join(partitionDirectory(home, fleet, 0), 'store.db'))) throw new Error(`${home} has no such fleet`);
-    return (await askEmbeddedFleet(home, fleet, task)) as string[];
+    return [...(await repeatRevocations(home, fleet, revocations)), ...((await askEmbeddedFleet(home, fleet, task)) as string[])];
   }
   const isUp = await withDatabase(given, async (database) => {
     await findStoredFleet(database, fleet);
     await addPendingErasures(database, fleet, task.erasures);
     await addPendingMemories(database, fleet, memories);
-    return (await readRoster(database, fleet)).nodes.some(isLive);
+    await createErasureLog(database, fleet);
+    await addPendingChats(database, fleet, chats);
+    await mergeRevocations(database, fleet, revocations);
+    return (await readRoster(database, fleet)).nodes.some(isWorking);
   });
-  const unlessRestored = async (error: unknown): Promise<null> => {
-    if (await withDatabase(given, (database) => renewsLease(database, fleet))) throw error;
-    return null;
-  };
-  const unreached = isUp ? await repeatOnNodes(home, given, fleet, task).catch(unlessRestored) : null;
+  const isRunning = isUp && (await withDatabase(given, (database) => renewsLease(database, fleet)));
+  const unreached = isRunning ? await repeatOnNodes(home, given, fleet, task) : null;
   await withDatabase(given, (database) => markErasuresApplied(database, fleet));
   return unreached;
+}
+
+/** A node that waits for the list accepts no partition yet. */
+function isWorking(node: NodeInfo): boolean {
+  return isLive(node) && node.accepts.length > 0;
 }
 
 /** Waits until a node renews its lease, or all leases have expired. A restored database lists the nodes of its backup. */
 async function renewsLease(database: Database, fleet: string): Promise<boolean> {
   const expiries = async (): Promise<number[]> =>
-    (await readRoster(database, fleet)).nodes.filter(isLive).map(({ expiresAt }) => expiresAt);
+    (await readRoster(database, fleet)).nodes.filter(isWorking).map(({ expiresAt }) => expiresAt);
   const before = new Set(await expiries());
   for (;;) {
     const now = await sleep(LEASE_POLL_MS).then(expiries); // oxlint-disable-line no-await-in-loop -- polling

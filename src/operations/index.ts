@@ -71,7 +71,7 @@ export { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from './watch/setti
 export { watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, withObjectStorage, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
-export { applyErasures, type ErasureList, exportErasures, type FleetErasure } from './erasure-list.ts';
+export { applyErasures, emptyErasureList, type ErasureList, exportErasures, type FleetErasure } from './erasure-list.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
 export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
 export { selectWritableMemories } from './memory/targets.ts';

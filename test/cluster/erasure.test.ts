@@ -18,7 +18,6 @@ import {
 } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
-import { PostgresServer } from '../runtime/postgres/server.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const APPLY = 'skein forget --apply';
@@ -251,114 +250,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       expect([applied.code, JSON.parse(applied.out).fleets], applied.out).toMatchObject([0, [{ pending: true }]]);
     } else rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
     const app = await restored.open(shop(), homes === 'old' ? { home: place.home } : {});
-    if (homes === 'old') await expect.poll(() => restored.holders('Quixobar'), PATIENTLY).toEqual([]);
     expect(await restored.holders('Quixobar')).toEqual([]);
     expect(await restored.holders('Commonbar')).toEqual([]);
-    expect((await app.readiness()).reasons.some((reason) => reason.includes(APPLY))).toBe(homes === 'old');
+    expect((await app.readiness()).reasons.some((reason) => reason.includes(APPLY))).toBe(false);
     const recalled = await app.call(Tell, { who: 'bob', text: '', how: 'recall' });
     expect([recalled.includes('note Zanzubar'), recalled.includes('note Laterbar')]).toEqual([true, false]);
     await expectVerified(restored);
-  });
-
-  it('nodes report a restored database until the erasures are applied', async () => {
-    const [place, restored] = [await newPlace(), await newPlace()];
-    const first = await place.open(shop());
-    await visit(first, 'ann', 'Quixobar');
-    const id = await (await first.memory()).learn({ text: 'Commonbar', scope: 'universal' });
-    await first.close();
-    await servers.postgres.program('pg_dump', place.cluster.store, '-f', 'unapplied.sql');
-    const again = await place.open(shop());
-    expect(String((await again.readiness()).reasons)).not.toContain(APPLY);
-    await again.forgetUser('ann');
-    await (await again.memory()).erase(id);
-    await again.close();
-    const list = restored.cluster.write('erasures.json', (await runCli(['forget', '--list', '--home', place.home])).out);
-    await servers.postgres.program('psql', restored.cluster.store, '-Xqv', 'ON_ERROR_STOP=1', '-f', 'unapplied.sql');
-
-    const node = await restored.cluster.up(restored.write(SOURCE), { node: 'a' });
-    await expect.poll(() => node.output, PATIENTLY).toContain(APPLY);
-    await node.kill('SIGTERM');
-    const app = await restored.open(shop());
-    expect(await app.readiness()).toMatchObject({
-      status: 'degraded',
-      reasons: expect.arrayContaining([expect.stringContaining(APPLY)]),
-    });
-    expect(JSON.stringify((await cli(restored, 'status')).attention)).toContain(APPLY);
-    expect(await restored.holders('Commonbar')).not.toEqual([]);
-    const applied = await runCli(['forget', '--apply', list, '--store', restored.cluster.store, '--home', restored.home]);
-    expect([applied.code, JSON.parse(applied.out).fleets], applied.out).toMatchObject([0, [{ pending: false }]]);
-    expect([await restored.holders('Quixobar'), await restored.holders('Commonbar')]).toEqual([[], []]);
-    await expect.poll(async () => String((await app.readiness()).reasons), PATIENTLY).not.toContain(APPLY);
-  });
-
-  it('a dump of 0.3.0 counts as a restore and an upgrade does not, and a witness reveals a snapshot', async () => {
-    const [place, restored] = [await newPlace(), await newPlace()];
-    const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-Xqv', 'ON_ERROR_STOP=1', ...args);
-    const isReported = async (where) => {
-      const app = await where.open(shop());
-      const { reasons } = await app.readiness();
-      await app.close();
-      return String(reasons).includes(APPLY);
-    };
-    const first = await place.open(shop());
-    await visit(first, 'ann', 'Quixobar');
-    await first.close();
-    // Version 0.3.0 stored no identity.
-    await psql(place, '-c', 'DELETE FROM skein.erasure_origin');
-    await servers.postgres.program('pg_dump', place.cluster.store, '-f', 'earlier.sql');
-    const upgraded = await place.open(shop());
-    expect(String((await upgraded.readiness()).reasons)).not.toContain(APPLY);
-    await upgraded.forgetUser('ann');
-    await upgraded.close();
-    await psql(restored, '-f', 'earlier.sql');
-    expect(await isReported(restored)).toBe(true);
-    const empty = restored.cluster.write('none.json', (await runCli(['forget', '--list', '--home', restored.home])).out);
-    const apply = ({ cluster }) => runCli(['forget', '--apply', empty, '--store', cluster.store, '--home', newHome()]);
-    expect((await apply(restored)).code).toBe(0);
-    expect(await isReported(restored)).toBe(false);
-
-    // Like a snapshot, this database has the identity that it stores, and an earlier state.
-    await psql(place, '-c', 'DROP SCHEMA skein CASCADE', '-f', 'earlier.sql');
-    expect((await apply(place)).code).toBe(0);
-    expect(await isReported(place)).toBe(true);
-    rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
-    expect(await isReported(place)).toBe(true);
-    expect((await apply(place)).code).toBe(0);
-    expect(await isReported(place)).toBe(false);
-  });
-
-  it('a new timeline is a failover for a running node, and a restore for one that starts', async () => {
-    const postgres = await PostgresServer.start(['fsync = off']);
-    onTestFinished(() => postgres.stop());
-    const store = await postgres.createDatabase();
-    const promote = async () => {
-      await postgres.program('pg_ctl', 'stop', '-m', 'fast', '-D', postgres.data);
-      writeFileSync(join(postgres.data, 'standby.signal'), '');
-      await postgres.run();
-      await postgres.program('pg_ctl', 'promote', '-w', '-D', postgres.data);
-    };
-    const timeline = async () =>
-      (await postgres.program('psql', store, '-XAtc', 'SELECT timeline FROM skein.erasure_origin')).stdout;
-    const home = newHome();
-    const reasons = async (app) => String((await app.readiness()).reasons);
-    const open = async () => {
-      const app = await shop().open({ home, store, partitions: 1, leaseMs: 4000 });
-      onTestFinished(() => app.close());
-      return app;
-    };
-    const running = await open();
-    await promote();
-    await expect.poll(timeline, PATIENTLY).toContain('00000002');
-    expect(await reasons(running)).not.toContain(APPLY);
-    await running.close();
-    await promote();
-    const started = await open();
-    expect(await reasons(started)).toContain(APPLY);
-    // A fleet without erasures is on the list too.
-    const list = join(newHome(), 'erasures.json');
-    writeFileSync(list, (await runCli(['forget', '--list', '--home', home])).out);
-    expect((await runCli(['forget', '--apply', list, '--store', store, '--home', home])).code).toBe(0);
-    await expect.poll(() => reasons(started), PATIENTLY).not.toContain(APPLY);
   });
 
   it('an encrypted cluster erases, proves and verifies', async () => {

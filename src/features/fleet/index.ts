@@ -67,7 +67,8 @@ export {
   inspectDatabaseMemory,
   inspectReplicas,
 } from './cluster/memory-inspection.ts';
-export { markErasuresApplied } from './cluster/restore-notice.ts';
+export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/erasure-log.ts';
+export { markErasuresApplied, refuseUnerasedData } from './cluster/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
 export type { NodeAmended, UserRecords } from './users/memories.ts';
 export type { FleetTask } from './users/types.ts';
@@ -103,11 +104,19 @@ export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';
-export { readErasures } from './users/node-data.ts';
+export { formatNote, noteId, readDeletedChats, readErasures } from './users/erasure-file.ts';
+export { readLocalRevocations } from './users/revocations.ts';
+export type { ChatNote, RevocationNote } from './users/types.ts';
 export type { UserReport } from './users/report-types.ts';
 export type { ProvedFact } from './inspect/proof-check.ts';
 export { askRemoteFleet, remoteUsers, type ServedUsers } from './users/methods.ts';
-export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
+export {
+  askEmbeddedFleet,
+  embeddedOutlines,
+  repeatRevocations,
+  repeatStoppedErasures,
+  withStoppedFleet,
+} from './users/stopped.ts';
 export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
 export { fleetOfUserToken } from './users/tokens.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';

@@ -3,7 +3,7 @@
  * flags, subscriptions, broker topics, draining and closing.
  */
 import { setMaxListeners } from 'node:events';
-import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
+import { checkOptions, ClosedError, errorMessage, is } from '../../core/kernel/index.ts';
 import { untilSpace } from '../../platform/disk-space.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { guarded } from '../flow/description.ts';
@@ -20,6 +20,8 @@ import { stateDirectory } from './names.ts';
 import { subscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
+const START_ATTEMPTS = 5;
+
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
   checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, {
@@ -35,13 +37,31 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
 
 function startWhenSpace(definition: FleetDefinition, how: OpenFleetOptions & { readonly home: string }): Promise<FleetInstance> {
   const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
-  return untilSpace(() => startInstance(definition, how), {
+  return untilSpace(() => startDespiteTimeouts(definition, how), {
     owner: `the fleet ${definition.name}`,
     home: how.home,
     signal: how.signal,
     onWait: (detail) =>
       emitEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : emitEvent({ kind: 'disk-full', detail }),
   });
+}
+
+/** An overloaded database lets connections time out. The attempts are limited, because a wrong address can do the same. */
+async function startDespiteTimeouts(
+  definition: FleetDefinition,
+  how: OpenFleetOptions & { readonly home: string },
+  attempt = 1,
+): Promise<FleetInstance> {
+  try {
+    return await startInstance(definition, how);
+  } catch (error) {
+    const isTimeout = /PostgreSQL at \S+ did not answer/.test(errorMessage(error));
+    if (!isTimeout || attempt === START_ATTEMPTS || how.signal?.aborted === true) throw error;
+    const detail = `${errorMessage(error)}: starting again, attempt ${attempt + 1} of ${START_ATTEMPTS}`;
+    const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
+    emitEvent?.({ kind: 'cluster', change: 'waiting', level: 'warn', node: how.node ?? '', detail });
+    return startDespiteTimeouts(definition, how, attempt + 1);
+  }
 }
 
 async function startInstance(

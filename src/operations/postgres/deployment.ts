@@ -13,6 +13,7 @@ import type { Location } from '../location.ts';
 import { Cluster, type ControlPlane } from './cluster.ts';
 import { clusterHalts } from './halts.ts';
 
+const RESTORE_CHECK_MS = 1000;
 const CONCURRENT_CHANGE: Problem = {
   kind: 'refused',
   what: 'the policy was changed by another command in the meantime',
@@ -24,6 +25,16 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
   const cluster = new Cluster(location, address);
   const { home } = address;
   const link: PostgresDeployment['link'] = () => cluster.link();
+  let checkedAt = -Infinity;
+  /** The link for reading messages, which a restore may have brought back. */
+  const dataLink: typeof link = async () => {
+    const client = await link();
+    if (performance.now() - checkedAt < RESTORE_CHECK_MS) return client;
+    const { refuseUnerasedData } = await import('../../features/fleet/cluster/restore-notice.ts');
+    await refuseUnerasedData(client.database, client.fleet.name);
+    checkedAt = performance.now();
+    return client;
+  };
   const status = () => import('./status.ts');
   const flows = () => import('./flows.ts');
   const history = () => import('../ledger/cluster.ts');
@@ -39,27 +50,30 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     health: async () => (await status()).readHealth(await link()),
     metrics: async () => (await status()).readMetrics(await link()),
     async spending(range) {
-      const [{ fleetSpending }, client] = await Promise.all([import('../spending-sources.ts'), link()]);
+      const [{ fleetSpending }, client] = await Promise.all([import('../spending-sources.ts'), dataLink()]);
       const { name } = client.fleet;
       return fleetSpending(name, range, async () => (await (await flows()).openStoredFleet(client, name))?.source ?? null);
     },
     flows: async () => (await flows()).openFlows(await link()),
-    flowLogs: async () => (await flows()).openLogs(await link()),
-    fleet: async (name) => (await flows()).openStoredFleet(await link(), name),
-    approvals: async (isShown) => (await flows()).openApprovals(cluster, isShown),
-    deadLetters: async (query) => (await flows()).openLetters(await link(), query),
-    ledgers: async () => (await import('../ledger/sources.ts')).clusterLedgers(await link()),
+    flowLogs: async () => (await flows()).openLogs(await dataLink()),
+    fleet: async (name) => (await flows()).openStoredFleet(await dataLink(), name),
+    async approvals(isShown) {
+      await dataLink();
+      return (await flows()).openApprovals(cluster, isShown);
+    },
+    deadLetters: async (query) => (await flows()).openLetters(await dataLink(), query),
+    ledgers: async () => (await import('../ledger/sources.ts')).clusterLedgers(await dataLink()),
     async verify({ ledger, all = false, against = null, keys = null, isContinued = false }) {
       const [{ verifyCluster }, client] = await Promise.all([proofs(), link()]);
       const report = unwrap(await verifyCluster(client, { partition: all ? null : ledger, against, keys, home, isContinued }));
       return { of: 'cluster', fleet: client.fleet.name, report };
     },
     keepCheckpoints: async (text) => (await history()).keepClusterCheckpoints(await link(), text),
-    prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await link(), ledger, index)),
-    explain: async (subject) => ({ ...unwrap(await (await history()).explainInCluster(await link(), subject)), run: null }),
+    prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await dataLink(), ledger, index)),
+    explain: async (subject) => ({ ...unwrap(await (await history()).explainInCluster(await dataLink(), subject)), run: null }),
     async postmortem(subject, period) {
       const { clusterPostmortem } = await import('../ledger/postmortem/in-cluster.ts');
-      return unwrap(await clusterPostmortem(await link(), subject, period, home));
+      return unwrap(await clusterPostmortem(await dataLink(), subject, period, home));
     },
     prune: async (request) => unwrap(await (await history()).pruneCluster(await link(), request)),
     withPolicy: async (use, mayCreate) => withPolicyCopy(await cluster.control(mayCreate), use),

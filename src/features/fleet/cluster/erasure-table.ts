@@ -27,13 +27,23 @@ export type FleetErasure = ErasureNote & { readonly fleet: string };
 
 /** The erasures of all fleets in the database. The list may have duplicates. */
 export async function listErasures(database: Database): Promise<FleetErasure[]> {
-  const completed = (await database.query<{ fleet: string; key: string; common: boolean }>(COMPLETED)).map(
-    ({ fleet, key, common }) => {
-      const [at, user] = key.slice('erasure/'.length).split('-');
-      return { fleet, user: user!, at: Number(at), ...(common && { common }) };
-    },
-  );
-  return [...completed, ...(await readPendingErasures(database, null))];
+  return [...(await listCompleted(database)), ...(await readPendingErasures(database, null))];
+}
+
+/** Version 0.4.0 left the erasures pending that running nodes had repeated. */
+export async function hasPendingErasures(database: Database, fleet: string): Promise<boolean> {
+  const pending = await readPendingErasures(database, fleet);
+  if (pending.length === 0) return false;
+  const completed = Map.groupBy(await listCompleted(database), (erasure) => `${erasure.fleet} ${erasure.user}`);
+  return pending.some(({ user, at }) => completed.get(`${fleet} ${user}`)?.some((erasure) => erasure.at >= at) !== true);
+}
+
+async function listCompleted(database: Database): Promise<FleetErasure[]> {
+  if (!(await hasTable(database, 'record'))) return [];
+  return (await database.query<{ fleet: string; key: string; common: boolean }>(COMPLETED)).map(({ fleet, key, common }) => {
+    const [at, user] = key.slice('erasure/'.length).split('-');
+    return { fleet, user: user!, at: Number(at), ...(common && { common }) };
+  });
 }
 
 /** With a `fleet` of null, those of all fleets. */
@@ -48,7 +58,7 @@ export async function readPendingErasures(database: Database, fleet: string | nu
 export async function addPendingErasures(database: Database, fleet: string, erasures: readonly ErasureNote[]): Promise<void> {
   await migrateErasures(database);
   await database.query(
-    'INSERT INTO skein.pending_erasure SELECT $1, * FROM unnest($2::text[], $3::bigint[], $4::boolean[]) ON CONFLICT DO NOTHING',
+    'INSERT INTO skein.pending_erasure SELECT $1, * FROM unnest($2::text[], $3::bigint[], $4::boolean[]) ORDER BY 2, 3, 4 DESC ON CONFLICT DO NOTHING',
     [fleet, erasures.map(({ user }) => user), erasures.map(({ at }) => at), erasures.map(({ common }) => common === true)],
   );
 }
@@ -86,6 +96,6 @@ export function migrateErasures(database: Database): Promise<void> {
   return migrate(database, 'erasure', MIGRATIONS);
 }
 
-async function hasTable(database: Database, name: string): Promise<boolean> {
+export async function hasTable(database: Database, name: string): Promise<boolean> {
   return (await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = $1", [name])).length > 0;
 }

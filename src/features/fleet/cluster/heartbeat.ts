@@ -16,6 +16,8 @@ export interface HeartbeatOptions {
   readonly database: Queryable;
   readonly fleet: FleetSettings;
   entry(): NodeEntry;
+  /** A rejection fails the renewal. */
+  beforeRenewal?(): Promise<void> | undefined;
   /**
    * Called after each successful renewal with the roster, the current table of nodes and partition owners. `wasCutOff` is true if
    * the previous renewal failed or came too late.
@@ -77,6 +79,7 @@ export class Heartbeat {
     const validUntil = performance.now() + fleet.leaseMs * USABLE_LEASE_FRACTION;
     let roster: Roster | null;
     try {
+      await options.beforeRenewal?.();
       roster = (await writeNode(database, fleet, options.entry())) ? await readRoster(database, fleet.name) : null;
     } catch (error) {
       this.#failure = errorMessage(error);

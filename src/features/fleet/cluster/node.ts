@@ -48,6 +48,8 @@ export class Node implements ClusterNode {
   readonly labels: Labels;
   readonly fleet: FleetSettings;
   readonly database: Database;
+  /** The lease is renewed only if this resolves. */
+  beforeRenewal: (() => Promise<void>) | undefined;
   readonly #parts: NodeParts;
   readonly #asker: Asker;
   readonly #holder: PartitionHolder;
@@ -92,6 +94,7 @@ export class Node implements ClusterNode {
         ...this.#sector,
         state: this.#holder.isLeaving ? 'draining' : 'up',
       }),
+      beforeRenewal: () => this.beforeRenewal?.(),
       onRenewed: (renewed, wasCutOff) => this.#applyRenewal(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();

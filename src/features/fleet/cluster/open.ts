@@ -2,6 +2,7 @@
  * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's partitions and these services, which
  * are closed in reverse order:
  * - regions: stores partitions in the database of their region
+ * - restore guard: waits for the list of erasures if the database was restored
  * - history: signs, indexes and prunes the ledgers
  * - control: applies the cluster's halts, policy and budgets
  * - memory: the node's replica of the fleet's memory
@@ -9,7 +10,7 @@
  * - users: erases end users' data
  */
 import { dirname } from 'node:path';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { getField, SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
@@ -23,7 +24,7 @@ import { postgresStoreSize } from '../monitoring/store-size.ts';
 import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
-import { applicationMethods, serveTokens, tokenMethods } from '../users/methods.ts';
+import { applicationMethods, serveTokens, tokenMethods, userFields } from '../users/methods.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
@@ -36,16 +37,19 @@ import { startMemory } from './memory.ts';
 import { MESH_LEDGER } from './mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh-link.ts';
 import { nodeReadiness } from './readiness.ts';
-import { watchForRestore } from './restore-notice.ts';
+import { RestoreGuard } from './restore-guard.ts';
 import { startRegions } from './regions/start.ts';
 import { everyNodeSupports } from './roster.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
 import { clusterTokenSource } from './user-tokens.ts';
-import { startUsers } from './users.ts';
+import { hasErasuresToRepeat, startUsers } from './users.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { hostId } from '../../../platform/host-address.ts';
+
+/** What the erasure of a calling fleet asks of this one. */
+const ERASURE_OPS: ReadonlySet<unknown> = new Set(['describe', 'forget-user']);
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -89,7 +93,20 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     async start(mesh) {
       void failure.promise.then(context.onFailed);
       const regions = addPlugin(await startRegions(node, definition, openOptions));
-      addPlugin(await watchForRestore(node, regions.own));
+      const guard = addPlugin(
+        new RestoreGuard(node, {
+          region: regions.own,
+          hasUsers: Object.keys(userFields(definition)).length > 0,
+          signal: openOptions.signal ?? stopping.signal,
+          onWait: (reason) =>
+            context.report === undefined ? process.emitWarning(reason, 'SkeinWarning') : node.emit('waiting', 'warn', reason),
+          onFailed: failure.resolve,
+        }),
+      );
+      await guard.start();
+      // Erasing needs open partitions, which meanwhile run no handler and answer no client.
+      let isErasing = await hasErasuresToRepeat(node);
+      const cancelled = Promise.withResolvers<void>();
       addPlugin(await startHistory(node, definition.retention, regions.stores));
       const control = addPlugin(await startControl(node));
       // Subject the memory's embedding calls to the fleet's halts and budget.
@@ -105,6 +122,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         telemetry,
         stopping: stopping.signal,
         budgets: control.budgets,
+        pausedUntil: isErasing ? cancelled.promise : undefined,
         connect,
       };
       // `ofFirst` gives the first partition the actor and the command that write the mesh's ledger entries.
@@ -127,7 +145,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const [clusterBacklog, embeddedBacklog] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(clusterBacklog, () => node.holds(partitionHost(name, 0)));
       const users = addPlugin(
-        startUsers(node, definition, partitions, {
+        startUsers(node, definition, partitions, guard, {
           memories: memory.replicas,
           backlogs: [clusterBacklog, embeddedBacklog],
           senders: [backlog],
@@ -141,14 +159,19 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       });
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
-      addPlugin({ close: node.serve({ fleet: (request) => server.answer(request) }) });
+      const answer: CommandServer['answer'] = async (request) =>
+        isErasing && !ERASURE_OPS.has(getField(request['request'], 'op'))
+          ? { ok: false, detail: 'the node is starting' }
+          : server.answer(request);
+      addPlugin({ close: node.serve({ fleet: answer }) });
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
       if ((await node.cipher()) !== null)
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
       // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects their region's database.
       await node.hold(hosts.map(control.govern).map(regions.place));
       // Apply the erasures that this node has missed, or that a restore has undone.
-      await users.start();
+      await users.start(cancelled.resolve);
+      isErasing = false;
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));

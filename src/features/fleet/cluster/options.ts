@@ -43,9 +43,19 @@ export interface ClusterEvent {
   readonly kind: 'cluster';
   /**
    * What happened. `acquired`, `released` and `refused` mean that this node opened, closed or could not run a partition, and
-   * `unplaced` that no node can hold one. `notice` is anything else that is worth a log line.
+   * `unplaced` that no node can hold one. `waiting` says why the node does not start yet.
+   * `notice` is anything else that is worth a log line.
    */
-  readonly change: 'joined' | 'acquired' | 'released' | 'refused' | 'unplaced' | 'lease-lost' | 'lease-renewed' | 'notice';
+  readonly change:
+    | 'joined'
+    | 'acquired'
+    | 'released'
+    | 'refused'
+    | 'unplaced'
+    | 'lease-lost'
+    | 'lease-renewed'
+    | 'waiting'
+    | 'notice';
   /** How serious it is. */
   readonly level: 'info' | 'warn' | 'error';
   /** The name of this node. */

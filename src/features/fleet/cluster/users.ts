@@ -7,24 +7,34 @@ import { dirname } from 'node:path';
 import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { askOwnNode, finishErasures, userFields, userMethods, type UserService } from '../users/methods.ts';
-import { type NodeData, noteErasures, readErasures } from '../users/node-data.ts';
-import type { Holders, NodeTask } from '../users/types.ts';
+import { findUndeletedChats } from '../users/delete-thread.ts';
+import { readRepeatable } from '../users/erasure-file.ts';
+import type { NodeData } from '../users/node-data.ts';
+import type { ErasureNotes, Holders, NodeTask } from '../users/types.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 import type { Partitions } from '../partition/start.ts';
 import type { FleetDefinition } from '../types.ts';
-import { completeErasures } from '../users/erase.ts';
+import { completeErasures, repeatErasures } from '../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
 import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
 import { recordPath } from './node-record.ts';
+import { clearPendingChats, readLog } from './erasure-log.ts';
+import type { RestoreGuard } from './restore-guard.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
+
+export async function hasErasuresToRepeat(node: ClusterNode): Promise<boolean> {
+  const { erasures, chats } = await readPending(node);
+  return erasures.length + chats.length > 0;
+}
 
 export function startUsers(
   node: ClusterNode,
   definition: FleetDefinition,
   { users: partitions, otherFleets, withdraw, collectForErasure }: Partitions,
+  guard: RestoreGuard,
   { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
-): NodePlugin & { readonly methods: UserService; start(): Promise<void> } {
+): NodePlugin & { readonly methods: UserService; start(resume: () => void): Promise<void> } {
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
@@ -81,6 +91,22 @@ export function startUsers(
     );
     return [...new Set((await Promise.all(answers)).flat())];
   };
+  const performOwn = async (task: NodeTask): Promise<unknown> => {
+    const result = await askOwnNode(own, task);
+    if (task.do === 'note-chat') await guard.copy.append([task.chat]);
+    if (task.do === 'note' && task.phase === 'begin') await guard.copy.append([task.erasure]);
+    return result;
+  };
+  const clearCompleted = async (): Promise<void> => {
+    const { chats } = await readPending(node);
+    const undeleted = new Set(await findUndeletedChats(partitions(), chats));
+    await clearPendingChats(
+      node.database,
+      definition.name,
+      chats.filter((chat) => !undeleted.has(chat)),
+    );
+    await clearPendingErasures(node.database, definition.name, await completeErasures(partitions()));
+  };
   const service = userMethods(holders);
   const close = node.serve({
     'forget-pending': async (request) => ({
@@ -90,7 +116,7 @@ export function startUsers(
     'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
     user: async (request) => ({
       ok: true,
-      slice: await jobs.answer(request as unknown as JobRequest, () => askOwnNode(own, request['task'] as NodeTask)),
+      slice: await jobs.answer(request as unknown as JobRequest, () => performOwn(request['task'] as NodeTask)),
     }),
   });
   const warn = (detail: string): void => node.report('warn', detail);
@@ -104,10 +130,7 @@ export function startUsers(
    */
   const catchUp = async (): Promise<void> => {
     try {
-      const known = new Set(readErasures(directory).map(({ at, user }) => at + user));
-      const missed = (await completeErasures(partitions())).filter(({ at, user }) => !known.has(at + user));
-      if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_TIMEOUT_MS);
-      noteErasures(directory, missed);
+      guard.copy.noteMissed(await completeErasures(partitions()));
     } catch (error) {
       if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
       return;
@@ -120,19 +143,38 @@ export function startUsers(
       ...service,
       async performUserTask(task) {
         const result = await service.performUserTask(task);
-        return task.do === 'repeat' ? [...(result as string[]), ...(await forgetPendingEverywhere())] : result;
+        if (task.do !== 'repeat') return result;
+        await clearCompleted();
+        return [...(result as string[]), ...(await forgetPendingEverywhere())];
       },
     },
-    /** Waits for the erasures that `skein forget --apply` has left for the nodes. Any others are repeated in the background. */
-    async start() {
+    /**
+     * Waits for the pending erasures. Any others are repeated in the background. `resume` lets handlers run: once the erased users'
+     * messages are cancelled, their compensations must finish.
+     */
+    async start(resume) {
       for (const detail of await forgetPending()) warn(`an erasure is incomplete: ${detail}`);
-      const pending = await readPendingErasures(node.database, definition.name);
-      const hasUsers = Object.keys(userFields(definition)).length + readErasures(directory).length > 0;
-      if (pending.length === 0) return void (hasUsers && catchUp());
-      noteErasures(directory, pending);
-      await catchUp();
-      const complete = await completeErasures(partitions()).catch(() => []);
-      await clearPendingErasures(node.database, definition.name, complete);
+      await guard.waitUntil(async () => {
+        if (!(await hasErasuresToRepeat(node))) return null;
+        const waits = 'the node waits for the erasures that a restore has undone';
+        try {
+          const unreached = await repeatErasures(await holders(), await readPending(node), true);
+          await clearCompleted();
+          resume();
+          if (await hasErasuresToRepeat(node)) return [waits, ...unreached.slice(0, 1)].join(': ');
+          for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+          return null;
+        } catch (error) {
+          return `${waits}: ${errorMessage(error)}`;
+        }
+      });
+      resume();
+      if (Object.keys(userFields(definition)).length > 0 || readRepeatable(directory) !== null) void catchUp();
     },
   };
+}
+
+async function readPending({ database, fleet }: ClusterNode): Promise<Required<ErasureNotes>> {
+  const { chats } = await readLog(database, fleet.name, { isPending: true });
+  return { erasures: await readPendingErasures(database, fleet.name), chats };
 }

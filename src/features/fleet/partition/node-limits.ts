@@ -35,9 +35,12 @@ interface PartitionUsage {
 export class NodeLimits {
   readonly #takeRate: TakeRate;
   readonly #agents = new Map<string, AgentLimits>();
+  #pause: Promise<unknown> | undefined;
 
-  constructor(takeRate: TakeRate) {
+  /** No handler starts before `pausedUntil` has resolved. */
+  constructor(takeRate: TakeRate, pausedUntil?: Promise<void>) {
     this.#takeRate = takeRate;
+    this.#pause = pausedUntil?.then(() => (this.#pause = undefined));
   }
 
   /**
@@ -47,13 +50,16 @@ export class NodeLimits {
   join(wake: () => void): PartitionLimits {
     const usages = new Map<string, PartitionUsage>();
     let hasLeft = false;
+    void this.#pause?.then(() => hasLeft || wake());
     const getUsage = ({ name }: FlowAgent): PartitionUsage =>
       usages.get(name) ?? usages.set(name, { wake, running: 0, turnAt: -Infinity, priority: 0, refused: null }).get(name)!;
     const getAgentLimits = (agent: FlowAgent): AgentLimits =>
       this.#agents.get(agent.name) ?? this.#agents.set(agent.name, new AgentLimits(agent, this.#takeRate)).get(agent.name)!;
     return {
       take: (agent, running, isResumed, now, priority) =>
-        !hasLeft && getAgentLimits(agent).take(Object.assign(getUsage(agent), { priority }), running, isResumed, now),
+        !hasLeft &&
+        this.#pause === undefined &&
+        getAgentLimits(agent).take(Object.assign(getUsage(agent), { priority }), running, isResumed, now),
       settle: (agent, running) => void (hasLeft || getAgentLimits(agent).settle(getUsage(agent), running)),
       leave: () => {
         hasLeft = true;

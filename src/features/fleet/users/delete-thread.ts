@@ -1,11 +1,13 @@
 /**
  * Deletes one chat of a user, with the steps of a user's erasure. The deletion's `job` takes the place of the user's hash, so that
  * nothing else of theirs matches. Its ids are noted in the user index first, where a repeated request finds them after a crash.
+ * They also go into the list of erasures, from which the deletion is repeated after a restore.
  */
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, getField, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import { TOOL_AGENT } from '../../flow/core/approvals.ts';
@@ -16,28 +18,41 @@ import {
   hashStateOwner,
   PAYLOAD_TABLE,
   STATE_TABLE,
+  type StatePart,
   statePrefix,
   USER_TABLE,
   userPrefix,
 } from '../../flow/core/index.ts';
 import type { ThreadDeletion } from '../../flow/thread-queries.ts';
+import { readState } from '../../flow/state-text.ts';
+import { noteId } from './erasure-file.ts';
 import { idsOfRecord } from './ownership.ts';
-import type { Holders, PartitionTask, Subject, ThreadTask } from './types.ts';
+import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask } from './types.ts';
 import { readLinks, scanRecords, UserData } from './user-data.ts';
 
 const STOP_MS = 30_000;
 const POLL_MS = 50;
 const BATCH = 100;
+const MARK = 'deleted-chat/';
 
-export async function deleteThread({ partitions, nodes }: Holders, asked: ThreadDeletion): Promise<void> {
+/** A state that has turns of a deleted chat. `own` are those that are known to be the user's. */
+type ChatState = Readonly<{ owner: string; isShared: boolean; own: readonly string[] }>;
+
+/** `earlier` is the note of the deletion that this one repeats. */
+export async function deleteThread(
+  { partitions, nodes }: Holders,
+  asked: ThreadDeletion,
+  earlier?: ChatNote,
+  waitMs: number = STOP_MS,
+): Promise<void> {
   const askAll = <T>(task: PartitionTask): Promise<T[]> =>
     Promise.all(partitions.map((partition) => partition.ask(task) as Promise<T>));
   // A sender can put any id into their chat, as that of an unfinished turn.
   const given = { ...asked, ids: (await askAll<string[]>({ do: 'thread', phase: 'own', deletion: asked })).flat() };
-  const until = performance.now() + STOP_MS;
+  const until = performance.now() + waitMs;
   const repeat = async (isDone: () => Promise<boolean>): Promise<void> => {
-    while (!(await isDone())) {
-      if (performance.now() > until)
+    for (let round = 0; !(await isDone()); round++) {
+      if (round > 0 && performance.now() > until)
         throw new SkeinError('unavailable', 'the chat was not deleted, because one of its turns has not stopped: try again', {
           retryable: true,
         });
@@ -51,11 +66,74 @@ export async function deleteThread({ partitions, nodes }: Holders, asked: Thread
   const ids = [...new Set((await askAll<string[]>({ do: 'thread', phase: 'note', deletion: given })).flat())];
   if (ids.length + asked.ids.length === 0) return;
   const deletion = { ...given, ids };
-  const subject = toSubject(deletion);
+  const { state, at } = toSubject(deletion);
+  const chat = earlier ?? { chat: asked.job, user: asked.user, ids: [...new Set([...ids, ...asked.ids])], states: state, at };
+  const subject = { ...toSubject(deletion), state: [...state, ...chat.states] };
+  // A node that is down reads the note when it starts.
+  await Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'note-chat', chat })));
   await repeat(async () => (await askAll<boolean>({ do: 'thread', phase: 'states', deletion })).every(Boolean));
-  await Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'erase-decisions', subject })));
   const erased = await askAll<{ readonly blobs: readonly string[] }>({ do: 'erase', subject });
-  await askAll({ do: 'thread', phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at: subject.at });
+  await askAll({ do: 'thread', phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at, note: noteId(chat) });
+}
+
+/** Repeats the deletions that a crash has interrupted, or that a restore has undone. Returns notes about those that remain. */
+export async function repeatDeletions(holders: Holders, chats: readonly ChatNote[], isRunning: boolean): Promise<string[]> {
+  const { partitions, backlogs, nodes } = holders;
+  const unreached: string[] = [];
+  for (const chat of await findUndeletedChats(partitions, chats))
+    try {
+      // A stopped fleet cannot cancel a turn, and then needs the note at its next start.
+      if (!isRunning) await nodes[0]!.ask({ do: 'note-chat', chat });
+      const found = partitions.map((partition) => partition.ask({ do: 'chat-states', chat }) as Promise<ChatState[]>);
+      const states = (await Promise.all(found)).flat();
+      // Only a handler can change a state that others use, so this is the message that `chatStore` sends.
+      for (const { owner, own } of states.filter(({ isShared }) => isShared)) {
+        const agent = owner.slice(0, owner.indexOf('/'));
+        if (owner.startsWith(`${agent}/#`)) {
+          unreached.push(`the model of ${agent} still sees deleted turns in a shared chat whose id is stored only as a hash`);
+          continue;
+        }
+        const data = { chat: JSON.parse(owner.slice(agent.length + 1)) as string, text: 'delete', skeinChange: { remove: own } };
+        await backlogs[0]!.add({ id: randomUUID(), type: agent, data });
+      }
+      const owners = states.flatMap(({ owner, isShared }) => (isShared ? [] : [owner]));
+      await deleteThread(holders, { job: chat.chat, user: chat.user, ids: chat.ids, owners }, chat, isRunning ? STOP_MS : 0);
+    } catch (error) {
+      unreached.push(isRunning ? errorMessage(error) : `the fleet's next start deletes a chat again: ${errorMessage(error)}`);
+    }
+  return unreached;
+}
+
+/** As in `completeErasures`, a partition that was added later need not have the deletions from before its own first one. */
+export async function findUndeletedChats(partitions: Holders['partitions'], chats: readonly ChatNote[]): Promise<ChatNote[]> {
+  if (chats.length === 0) return [];
+  const lists = await Promise.all(partitions.map((partition) => partition.ask({ do: 'deleted-chats' }) as Promise<string[]>));
+  const known = lists.map((ids, number) => ({ ids: new Set(ids), since: number === 0 ? '' : (ids[0] ?? '~') }));
+  return chats.filter((chat) => known.some(({ ids, since }) => !ids.has(noteId(chat)) && noteId(chat) >= since));
+}
+
+export function listDeletedChats(store: ErasableStore): Promise<string[]> {
+  return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }) => key.slice(MARK.length));
+}
+
+/** A note has no ordering keys, since those may be names. So this searches the user's states for the chat's turns. */
+export async function findChatStates(store: ErasableStore, { user, ids, at }: ChatNote): Promise<ChatState[]> {
+  const links = await readLinks(store, user);
+  const data = new UserData(store, { ...links, user, at }, {});
+  const found: ChatState[] = [];
+  for (const { owner, parts } of await data.states()) {
+    const stored = parts.map(({ value }) => JSON.parse(value) as StatePart);
+    const state: unknown = JSON.parse((await readState(store.blobs, stored, 'the state of a chat')).text ?? 'null');
+    const turns = (Array.isArray(state) ? state : []).filter((turn) => Array.isArray(getField(turn, 'items')));
+    const deleted = new Set(turns.map((turn) => getField(turn, 'id') as string).filter((id) => ids.includes(id)));
+    if (deleted.size === 0) continue;
+    found.push({
+      owner,
+      isShared: await data.isShared(hashStateOwner(owner)),
+      own: links.message.filter((id) => deleted.has(id)),
+    });
+  }
+  return found;
 }
 
 export async function performThreadTask(
@@ -77,6 +155,7 @@ export async function performThreadTask(
       );
       while (marks.length > 0) await apply({ do: 'erase', user: job, records: marks.splice(0, BATCH) });
     }
+    await apply({ do: 'erase', user: job, mark: MARK + task.note });
     return null;
   }
   if (task.phase === 'states') {

@@ -22,6 +22,7 @@ import { buildReport } from './report.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
 import type {
   ErasureNote,
+  ErasureNotes,
   ExportedRecord,
   FleetTask,
   Holder,
@@ -34,7 +35,7 @@ import type {
   UserErasure,
   UserExport,
 } from './types.ts';
-import { deleteThread } from './delete-thread.ts';
+import { deleteThread, repeatDeletions } from './delete-thread.ts';
 
 type TracedLinks = Links & { readonly traces?: Traces };
 
@@ -172,7 +173,7 @@ export async function performFleetTask(holders: Holders, task: FleetTask, isRunn
   if (task.do === 'signal-contract') return holders.partitions[0]!.ask(task);
   if (task.do === 'memories' || task.do === 'amend') return (await import('./memories.ts')).performMemoryTask(holders, task);
   if (task.do === 'delete-thread') return deleteThread(holders, task.deletion);
-  if (task.do === 'repeat') return repeatErasures(holders, task.erasures, isRunning);
+  if (task.do === 'repeat') return repeatErasures(holders, task, isRunning);
   const { erasure, by, via } = task;
   const complete = await completeErasures(holders.partitions);
   // The caller may be repeating an old erasure after a restore, which must not erase what the user has done here since.
@@ -201,7 +202,11 @@ async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise
 }
 
 /** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns notes about the data that remains. */
-export async function repeatErasures(holders: Holders, erasures: readonly ErasureNote[], isRunning: boolean): Promise<string[]> {
+export async function repeatErasures(
+  holders: Holders,
+  { erasures, chats = [] }: ErasureNotes,
+  isRunning: boolean,
+): Promise<string[]> {
   const unreached: string[] = [];
   const complete = await completeErasures(holders.partitions);
   // Skip an erasure if a later one of the same user is complete. Repeating it would erase what the user has done since.
@@ -211,7 +216,7 @@ export async function repeatErasures(holders: Holders, erasures: readonly Erasur
     unreached.push(...(await eraseUser(holders, erasure, { by: 'an earlier request', isRunning, via: [] })).unreached);
     latest.set(erasure.user, erasure.at);
   }
-  return unreached;
+  return [...unreached, ...(await repeatDeletions(holders, chats, isRunning))];
 }
 
 /**

@@ -201,9 +201,8 @@ export async function finishErasures(
   warn: (detail: string) => void,
 ): Promise<void> {
   try {
-    const erasures = (await import('./node-data.ts')).readErasures(directory);
-    const unreached =
-      erasures.length === 0 ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), erasures, true);
+    const notes = (await import('./erasure-file.ts')).readRepeatable(directory);
+    const unreached = notes === null ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), notes, true);
     for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
   } catch (error) {
     warn(`the erasures in ${directory} could not be checked: ${errorMessage(error)}`);

@@ -1,30 +1,25 @@
 /**
  * Erases and exports the user data that a state directory holds outside the fleet's partitions: in the fleet's memory store, and
- * in the log of policy decisions. It also keeps the directory's list of erasures.
+ * in the log of policy decisions.
  *
  * A user is identified by a hash of their id. A `Subject` has that hash (`user`), the ids of their messages (`message`), and the
  * ids of other messages that caused those (`cause`).
  */
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
-import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Memory } from '../../memory/client.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Amendment } from '../../memory/index.ts';
 import { beginErasure, endErasure } from './erasure-fence.ts';
+import { noteErasures } from './erasure-file.ts';
 import type { NodeAmended } from './memories.ts';
 import { mentionTest } from './ownership.ts';
 import type { ShardPlace } from './shard-copies.ts';
-import type { ErasureNote, NodeTask, Subject } from './types.ts';
+import type { ChatNote, NodeTask, Subject } from './types.ts';
 import { removeLeftovers } from './leftovers.ts';
 
-/**
- * The list of erasures, beside the fleet's store. It survives a restore, so that the erasures can be repeated on the restored
- * data.
- */
-export const ERASURES_FILE = 'erasures.jsonl';
+export { ERASURES_FILE, noteErasures, readErasures } from './erasure-file.ts';
+
 const CACHE_MAX = 256; // a small cache, because each key is a substring that keeps its whole line in memory
 
 /** A fleet's memory, or that of a region. */
@@ -53,7 +48,7 @@ export interface NodeErased {
 
 export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
   if (task.do === 'erase') return erase(node, task.subject);
-  if (task.do === 'erase-decisions') return new PolicyFiles(node.home).removeDecisions(decisionTest(task.subject));
+  if (task.do === 'note-chat') return eraseChatDecisions(node, [task.chat]);
   if (task.do === 'amend') return amend(node, task);
   const { learned = [] } = task;
   if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
@@ -83,23 +78,10 @@ async function inEachMemory<T>(node: NodeData, use: (users: Memory['users']) => 
   return (await Promise.all(opened.flatMap((one) => (one === null ? [] : [use(one.users)])))).flat();
 }
 
-/** Reads the list. A line that a crash has truncated is skipped, since its erasure had not begun. */
-export function readErasures(directory: string): ErasureNote[] {
-  const path = join(directory, ERASURES_FILE);
-  const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
-  return lines
-    .filter((line) => /^\{"user":"[0-9a-f]{40}","at":\d+(?:,"common":true)?\}$/.test(line))
-    .map((line) => JSON.parse(line) as ErasureNote);
-}
-
-export function noteErasures(directory: string, erasures: readonly ErasureNote[]): void {
-  const formatNote = ({ user, at, common }: ErasureNote): string =>
-    `\n${JSON.stringify({ user, at, ...(common === true && { common }) })}`;
-  const known = new Set(readErasures(directory).map(formatNote));
-  const added = erasures.map(formatNote).filter((line) => !known.has(line));
-  if (added.length === 0) return;
-  appendFileSync(join(directory, ERASURES_FILE), added.join(''), { mode: 0o600, flush: true });
-  syncPathSync(directory);
+/** A chat is noted last, because a node takes a noted chat to be gone from its policy log. */
+export function eraseChatDecisions({ home, directory }: Pick<NodeData, 'home' | 'directory'>, chats: readonly ChatNote[]): void {
+  new PolicyFiles(home).removeDecisions(decisionTest({ user: '', message: chats.flatMap(({ ids }) => ids), cause: [] }));
+  noteErasures(directory, chats);
 }
 
 async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
@@ -140,7 +122,7 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
  * Returns a predicate that selects the lines of the decision log to delete. The log is only a sample for testing new policies, so
  * it is safe to delete every line that mentions the user's id or the id of one of their messages.
  */
-function decisionTest({ user, message, cause }: Subject): (line: string) => boolean {
+function decisionTest({ user, message, cause }: Pick<Subject, 'user' | 'message' | 'cause'>): (line: string) => boolean {
   const mentions = mentionTest(new Set([...message, ...cause]));
   const answers = new Map<string, boolean>();
   const isUser = (literal: string): boolean => {

@@ -40,7 +40,7 @@ import { mergeTraces, NO_TRACES } from './signals.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
 import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
-import { performThreadTask } from './delete-thread.ts';
+import { findChatStates, listDeletedChats, performThreadTask } from './delete-thread.ts';
 
 const BATCH = 1000; // the most records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
@@ -84,6 +84,8 @@ export interface Erased {
 export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
   if (task.do === 'signal-contract') return writer.apply({ do: 'erase', user: '', mark: signalFieldKey(task.type, task.field) });
   if (task.do === 'thread') return performThreadTask(store, (request) => writer.apply(request), task);
+  if (task.do === 'deleted-chats') return listDeletedChats(store);
+  if (task.do === 'chat-states') return findChatStates(store, task.chat);
   if (task.do === 'expire') throw new InvariantError('only a running flow can expire its records');
   if (task.do === 'erasures')
     return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({

@@ -23,9 +23,12 @@ import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { partitionDirectory, shardName } from '../names.ts';
 import { performFleetTask, repeatErasures } from './erase.ts';
 import { askRemoteFleet, type ServedUsers, userMethods } from './methods.ts';
-import { performNodeTask, readErasures } from './node-data.ts';
+import { performNodeTask } from './node-data.ts';
+import { readRepeatable } from './erasure-file.ts';
+import { KeyFile } from '../keys/key-file.ts';
+import { missingRevocationRows } from './revocations.ts';
 import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
-import type { FleetTask, Holders, Offerers } from './types.ts';
+import type { FleetTask, Holders, Offerers, RevocationNote } from './types.ts';
 
 /** The version of the flow actor's record format. */
 const RECORD_VERSION = 3;
@@ -38,18 +41,41 @@ export function withStoppedFleet<T>(home: string, fleet: string, use: (users: Se
 
 /** Repeats the recorded erasures after a restore. Returns notes on what they could not erase. */
 export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
-  const erasures = readErasures(partitionDirectory(home, fleet, 0));
-  return erasures.length === 0 ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
+  const erasures = readRepeatable(partitionDirectory(home, fleet, 0));
+  return erasures === null ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
 }
 
 /** Sends a task to a fleet's process, or carries it out in its files if it is not running. */
 export async function askEmbeddedFleet(home: string, fleet: string, task: FleetTask): Promise<unknown> {
-  const connection = await connectInHome(home, fleet, 0, RECONNECT_MS).catch((error: unknown) => {
+  const connection = await connectIfRunning(home, fleet);
+  if (connection !== null) return askRemoteFleet((request) => connection.request(request), task);
+  return withHolders(home, fleet, (holders) => performFleetTask(holders, task, false));
+}
+
+/** Repeats revocations after a restore. Returns notes on those that remain. */
+export async function repeatRevocations(home: string, fleet: string, notes: readonly RevocationNote[]): Promise<string[]> {
+  const file = (): KeyFile => new KeyFile(partitionDirectory(home, fleet, 0));
+  const findMissing = async (): Promise<string[]> => missingRevocationRows(await file().read(), notes).map(([id]) => id);
+  const missing = await findMissing();
+  if (missing.length === 0) return [];
+  const connection = await connectIfRunning(home, fleet);
+  // The store's lock keeps the fleet from starting meanwhile.
+  if (connection === null) await withHolders(home, fleet, () => file().write((stored) => missingRevocationRows(stored, notes)));
+  else {
+    // A running fleet refuses a key that was registered after the backup.
+    const keys = missing.flatMap((id) => (id.startsWith('key/') ? id.slice('key/'.length) : []));
+    await Promise.allSettled(keys.map((key) => connection.request({ op: 'mesh', do: 'revoke', targets: [key] })));
+  }
+  return (await findMissing()).length === 0
+    ? []
+    : ['some revocations cannot be added while the fleet runs: stop it, and repeat this'];
+}
+
+function connectIfRunning(home: string, fleet: string): Promise<Awaited<ReturnType<typeof connectInHome>> | null> {
+  return connectInHome(home, fleet, 0, RECONNECT_MS).catch((error: unknown) => {
     if (error instanceof SkeinError && error.code === 'not-running') return null;
     throw error;
   });
-  if (connection !== null) return askRemoteFleet((request) => connection.request(request), task);
-  return withHolders(home, fleet, (holders) => performFleetTask(holders, task, false));
 }
 
 /** The outlines of the embedded fleets, as they last ran. */

@@ -123,6 +123,9 @@ export type PartitionTask =
   | ThreadTask
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
+  /** Lists the `noteId`s of the chats that it has deleted, oldest first. */
+  | { readonly do: 'deleted-chats' }
+  | { readonly do: 'chat-states'; readonly chat: ChatNote }
   | { readonly do: 'stop' | 'erase'; readonly subject: Subject }
   /** With `only`, the result has only ledger entries. An earlier release ignores it, and returns everything. */
   | { readonly do: 'export'; readonly subject: Subject; readonly only?: 'learned' }
@@ -143,7 +146,7 @@ export type PartitionTask =
 /** A step in the deletion of a chat. See `delete-thread.ts`. */
 export type ThreadTask = { readonly do: 'thread'; readonly deletion: ThreadDeletion } & (
   | { readonly phase: 'own' | 'note' | 'states' }
-  | { readonly phase: 'finish'; readonly blobs: readonly string[]; readonly at: number }
+  | { readonly phase: 'finish'; readonly blobs: readonly string[]; readonly at: number; readonly note: string }
 );
 
 /** Records which field of a signal's contract names its user. */
@@ -158,7 +161,7 @@ export type FleetTask =
   /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
   | { readonly do: 'follow'; readonly erasure: ErasureNote; readonly by: string; readonly via: readonly string[] }
   /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
-  | { readonly do: 'repeat'; readonly erasures: readonly ErasureNote[] }
+  | ({ readonly do: 'repeat' } & ErasureNotes)
   | SignalContractTask
   | { readonly do: 'delete-thread'; readonly deletion: ThreadDeletion }
   | MemoryTask;
@@ -187,13 +190,21 @@ export type NodeTask =
       readonly phase?: 'begin' | 'withdraw' | 'blobs' | 'end';
     }
   | { readonly do: 'erase'; readonly subject: Subject }
-  /** Erases only from the policy log, for a deleted chat. */
-  | { readonly do: 'erase-decisions'; readonly subject: Subject }
+  /** Records a deleted chat, and erases it from the policy log. */
+  | { readonly do: 'note-chat'; readonly chat: ChatNote }
   | ({ readonly do: 'amend' } & Amendment)
   | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
 /** An erasure as it is recorded in a state directory. */
 export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
+
+/** A deleted chat. `ids` are its messages, so a later chat of the same name does not match. The other strings are hashes. */
+export type ChatNote = Readonly<{ chat: string; user: string; ids: readonly string[]; states: readonly string[]; at: number }>;
+
+/** A revoked public key with its members' names, or the id of a revoked token. */
+export type RevocationNote = Readonly<{ key: string; members: readonly string[]; at: number }>;
+
+export type ErasureNotes = Readonly<{ erasures: readonly ErasureNote[]; chats?: readonly ChatNote[] }>;
 
 /** A partition or a node that stores some of a fleet's data. */
 export interface Holder<Task> {

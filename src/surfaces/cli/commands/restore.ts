@@ -45,7 +45,7 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
       exit: left.length + damaged.length === 0 && ledgers.every(({ sound }) => sound) ? 0 : 1,
     };
   const warning =
-    `any users of ${clean(erasuresUnknown.join(', '))} who were erased after this backup are back: ` +
+    `any users of ${clean(erasuresUnknown.join(', '))} who were erased after this backup are back, as are deleted chats and revoked keys: ` +
     'run skein forget --apply FILE, with the output of skein forget --list from the original';
   // A script that reads the JSON document may not know the field.
   if (erasuresUnknown.length > 0) surface.stderr.write(`warning: ${warning}\n`);

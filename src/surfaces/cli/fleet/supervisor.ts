@@ -35,7 +35,7 @@ export class Supervisor {
   #queue: Promise<unknown> = Promise.resolve();
   #stoppingSince: number | null = null;
   #isAborted = false;
-  /** Ends a wait for disk space. `#waiting` is the reason for that wait. */
+  /** Ends a wait for disk space or for erasures. `#waiting` is the reason for that wait. */
   readonly #stopping = new AbortController();
   #waiting: string | null = null;
 
@@ -50,7 +50,7 @@ export class Supervisor {
   start(definition: FleetDefinition, how: { readonly watch: boolean; readonly url: string | null }): Promise<Outcome<null>> {
     if (how.watch) this.#watcher.follow(loadedFiles(), false);
     const starting = this.#open(definition).then((opened) => {
-      // A fleet that was stopped while it waited for disk space ends like any stopped fleet.
+      // A fleet that was stopped while it waited ends like any stopped fleet.
       if (!opened.ok && this.#waiting !== null && this.#stoppingSince !== null) return { ok: true, value: null } as const;
       if (opened.ok) this.#options.log({ kind: 'started', definition, home: this.#options.home, ...how });
       else this.#watcher.close();
@@ -107,7 +107,8 @@ export class Supervisor {
         home,
         signal: this.#stopping.signal,
         onEvent: (event) => {
-          if (event.kind === 'disk-full') this.#waiting = event.detail;
+          if (event.kind === 'disk-full' || (event.kind === 'cluster' && event.change === 'waiting'))
+            this.#waiting = event.detail;
           return event.kind === 'crashed' ? this.#fail(event) : log(event);
         },
       });

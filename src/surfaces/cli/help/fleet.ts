@@ -256,7 +256,7 @@ export const FLEET: Commands = {
     load: async () => (await import('../fleet/commands/messages.ts')).messagesCommand,
   },
   forget: {
-    usage: '--user <id> | --list | --apply <file>',
+    usage: '--user <id> | --list | --apply <file> | --none',
     argumentsMax: 0,
     summary: 'Erase an end user',
     description: [
@@ -268,11 +268,16 @@ export const FLEET: Commands = {
       list: {
         type: 'boolean',
         excludes: { flags: ['apply'] },
-        help: 'Print all erasures so far, as hashes and ids of memories, to keep for a restore',
+        help: 'Print all erasures, deleted chats and revocations so far, to keep for a restore',
       },
       apply: { type: 'string', value: 'FILE', help: 'After a restore: repeat the erasures of such a list' },
+      none: {
+        type: 'boolean',
+        excludes: { flags: ['user', 'list', 'apply'] },
+        help: 'Let a restored cluster start: nothing was erased or revoked since its backup',
+      },
     }),
-    commonFlags: ['user', 'common', 'list', 'apply', 'fleet'],
+    commonFlags: ['user', 'common', 'list', 'apply', 'none', 'fleet'],
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
     load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,

@@ -1,6 +1,6 @@
-/** `skein forget --list` and `--apply`: carry the erasures over a restore. */
+/** `skein forget --list`, `--apply` and `--none`: carry the erasures over a restore. */
 import { getField } from '../../../../core/kernel/index.ts';
-import { applyErasures, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
+import { applyErasures, emptyErasureList, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome } from '../../../shared/home.ts';
@@ -14,18 +14,19 @@ const LIST_SCHEMA = 'skein.erasure-list.v1';
 export async function erasureListCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [cluster, fleet, file] = [unwrap(readClusterAddress(flags, surface)), flags.text('fleet'), flags.text('apply')];
   const home = unwrap(resolveHome(flags, surface, { create: cluster !== null }));
-  const isChosen = (one: { readonly fleet: string }): boolean => fleet === null || one.fleet === fleet;
-  if (file === null) {
+  if (flags.on('list')) {
     const document = { schema: LIST_SCHEMA, ...(await exportErasures(home, cluster ?? {}, fleet)) };
     // The output is usually redirected to a file.
     for (const detail of document.unreached) surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
     return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
   }
-  const { erasures, clusters, gaps } = parseList(file, (await readFileOrObject(surface, file))!);
-  const fleets = await applyErasures(home, cluster ?? {}, {
-    erasures: erasures.filter(isChosen),
-    clusters: clusters.filter(isChosen),
-  });
+  if (file === null && cluster?.store === undefined)
+    throw failure('usage', '--none is for a restored cluster, and requires its database', 'skein forget --none --store URL');
+  const { gaps, ...list } =
+    file === null
+      ? { ...(await emptyErasureList(cluster!, fleet)), gaps: [] }
+      : parseList(file, (await readFileOrObject(surface, file))!);
+  const fleets = await applyErasures(home, cluster ?? {}, list, fleet);
   const unreached = [...gaps, ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`))];
   return {
     document: { schema: 'skein.erasures-applied.v1', fleets, unreached },
@@ -37,7 +38,9 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
           : one.unreached.length === 0
             ? 'complete'
             : 'not complete';
-        return `${style.paint('strong', one.fleet)}  ${plural(one.erasures, 'erasure')} of users, ${one.memories} of memories: ${state}`;
+        const chats = one.chats === 0 ? '' : `, ${one.chats} of chats`;
+        const revocations = one.revocations === 0 ? '' : `, ${plural(one.revocations, 'revocation')}`;
+        return `${style.paint('strong', one.fleet)}  ${plural(one.erasures, 'erasure')} of users, ${one.memories} of memories${chats}${revocations}: ${state}`;
       }),
       ...unreached.map((detail) => style.paint('alarm', `not erased: ${clean(detail)}`)),
     ],
@@ -55,18 +58,35 @@ function parseList(file: string, text: string): ErasureList & { readonly gaps: r
   const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
   const isCluster = ({ fleet, memories }: ErasureList['clusters'][number]): boolean =>
     matches(/^[a-z][a-z0-9-]*$/, fleet) && memories.every((id) => matches(/^[0-9a-f]{16}\.[0-9a-z]{1,7}$/, id));
+  const isChat = (note: ErasureList['chats'][number]): boolean =>
+    isErasure(note) &&
+    matches(/^[0-9a-f]{64}$/, note.chat) &&
+    note.ids.length > 0 &&
+    note.ids.every((id) => matches(/^[0-9a-f]{32}$/, id)) &&
+    note.states.every((hash) => matches(/^[0-9a-f]{40}$/, hash));
+  const isRevocation = ({ fleet, key, members, at }: ErasureList['revocations'][number]): boolean =>
+    matches(/^[a-z][a-z0-9-]*$/, fleet) &&
+    Number.isSafeInteger(at) &&
+    at > 0 &&
+    members.concat(key).every((part) => matches(/^\P{Cc}{1,500}$/u, part));
   try {
     const list = JSON.parse(text) as Pick<ErasureList, 'erasures'> &
       Partial<ErasureList> & { readonly schema: unknown; readonly unreached?: readonly unknown[] };
-    const { schema, erasures, clusters = [], unreached = [] } = list;
-    if (schema === LIST_SCHEMA && erasures.every(isErasure) && clusters.every(isCluster))
-      return { erasures, clusters, gaps: unreached.map(String) };
+    const { schema, erasures, chats = [], revocations = [], clusters = [], unreached = [] } = list;
+    if (
+      schema === LIST_SCHEMA &&
+      erasures.every(isErasure) &&
+      chats.every(isChat) &&
+      revocations.every(isRevocation) &&
+      clusters.every(isCluster)
+    )
+      return { erasures, chats, revocations, clusters, gaps: unreached.map((gap) => `the list is incomplete: ${String(gap)}`) };
   } catch {
     // Reported below.
   }
   throw failure(
     'usage',
     `${file} is not a complete list of erasures, so none was applied`,
-    'skein forget --list > erasures.json',
+    'skein forget --list > erasures-$(date -u +%FT%H%M%S).json',
   );
 }

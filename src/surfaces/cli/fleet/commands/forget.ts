@@ -6,7 +6,7 @@ import { clean, plural } from '../../../shared/terminal.ts';
 import { inEachFleet } from '../user-command.ts';
 
 export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  if (flags.on('list') || flags.text('apply') !== null)
+  if (flags.on('list') || flags.on('none') || flags.text('apply') !== null)
     return (await import('./erasure-list.ts')).erasureListCommand(flags, surface);
   if (flags.text('user') === null)
     throw failure('usage', 'skein forget requires --user with the id of an end user', 'skein forget --user ID');

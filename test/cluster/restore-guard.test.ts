@@ -1,0 +1,263 @@
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { pipeline } from 'node:stream';
+import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { chatStore } from 'skein/ai-sdk';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { KeyTable } from '../../src/features/fleet/keys/key-table.ts';
+import { filesWith } from '../features/fleet/erasure.ts';
+import { clusterPlace, runCli } from '../features/fleet/places.ts';
+import { chatFleet, restoredDataTests, saveList } from '../features/fleet/restored-data.ts';
+import { newHome, opened } from '../features/fleet/running-fleets.ts';
+import { PostgresServer } from '../runtime/postgres/server.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+
+const APPLY = 'skein forget --apply';
+const Say = defineContract('say', Type.Object({ from: Type.String(), text: Type.String() }), {
+  user: 'from',
+  statePerUser: true,
+  result: Type.String(),
+});
+/** Answers with the user's previous text. */
+const desk = (onSay = () => {}) =>
+  fleet({
+    name: 'shop',
+    agents: [
+      agent('clerk', { offers: [Say], state: '' }, async (data, ctx) => {
+        const before = ctx.state;
+        await onSay(data, ctx);
+        ctx.setState(data.text);
+        return before;
+      }),
+    ],
+  });
+const say = (app, from, text = '') => app.call(Say, { from, text });
+const forget = async ({ flags }, ...args) => expect(await runCli(['forget', ...args, ...flags])).toMatchObject({ code: 0 });
+
+/** Starts a node. `reason` is why it waits, or null if it has started. */
+async function start(place, options = {}, definition = desk()) {
+  const stop = new AbortController();
+  const waiting = Promise.withResolvers();
+  const onEvent = ({ change, detail }) => void (change === 'waiting' && waiting.resolve(detail));
+  const app = place.open(definition, { ...options, onEvent, signal: stop.signal });
+  const abort = () => (stop.abort(), app.catch(({ code }) => code));
+  onTestFinished(abort);
+  return { app, abort, reason: await Promise.race([waiting.promise, app.then(() => null)]) };
+}
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { timeout: 90_000 }, () => {
+  const servers = useCluster();
+  const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-1Xqv', 'ON_ERROR_STOP=1', ...args);
+  async function newPlace() {
+    const cluster = await servers.create({ partitions: 2 });
+    return { ...clusterPlace(cluster), cluster };
+  }
+  async function dump(place) {
+    const file = `${randomUUID()}.sql`;
+    await servers.postgres.program('pg_dump', place.cluster.store, '-f', file);
+    return async () => {
+      const restored = await newPlace();
+      await psql(restored, '-f', file, '-c', 'UPDATE skein.cluster_node SET expires_at = now()');
+      return restored;
+    };
+  }
+  async function ownServer() {
+    const postgres = await PostgresServer.start(['fsync = off']);
+    onTestFinished(() => postgres.stop());
+    const store = await postgres.createDatabase();
+    const home = newHome();
+    const stop = () => postgres.program('pg_ctl', 'stop', '-m', 'fast', '-D', postgres.data);
+    return {
+      postgres,
+      store,
+      stop,
+      flags: ['--home', home, '--store', store],
+      open: (definition, options) => opened(definition, { home, store, partitions: 1, leaseMs: 4000, ...options }),
+      async promote() {
+        writeFileSync(join(postgres.data, 'standby.signal'), '');
+        await postgres.run();
+        await postgres.program('pg_ctl', 'promote', '-w', '-D', postgres.data);
+      },
+    };
+  }
+
+  restoredDataTests(newPlace, async (place) => {
+    const restore = await dump(place);
+    return async (list) => {
+      const restored = await restore();
+      if (list !== null) await forget(restored, '--apply', list);
+      return { restored, options: list === null ? { home: place.home } : {} };
+    };
+  });
+
+  it('runs no handler and shows no message until the list has been applied', async () => {
+    const place = await newPlace();
+    const first = await place.open(desk(({ text }) => text === 'open' && new Promise(() => {})));
+    await say(first, 'ann', 'Quixobar');
+    await say(first, 'bob', 'Zanzubar');
+    for (const from of ['ann', 'cy']) await first.send(Say, { from, text: 'open' });
+    const restore = await dump(place);
+    await first.forgetUser('ann');
+    await first.close();
+    const restored = await restore();
+    const messages = () => runCli(['messages', ...restored.flags]);
+    expect(JSON.stringify(await messages())).toContain(APPLY);
+    const stopped = await start(restored);
+    expect([stopped.reason, await stopped.abort()]).toEqual([expect.stringContaining(APPLY), 'closed']);
+
+    const handled = [];
+    const definition = desk(({ from }) => handled.push(from));
+    const nodes = [await start(restored, {}, definition), await start(restored, { node: 'b' }, definition)];
+    expect((await runCli(['status', ...restored.flags])).out).toContain('"nodes"');
+    expect((await runCli(['status', ...restored.flags])).out).toContain(APPLY);
+    expect(handled).toEqual([]);
+    await forget(restored, '--apply', (await saveList(place.flags)).file);
+    const [app] = await Promise.all(nodes.map((node) => node.app));
+    await app.settled();
+    expect(handled).toEqual(['cy']);
+    expect([await say(app, 'ann'), await say(app, 'bob'), (await messages()).code]).toEqual(['', 'Zanzubar', 0]);
+  });
+
+  it('does not trust the copy of a node that another has outlived, or one that is older than the backup', async () => {
+    const place = await newPlace();
+    const old = (node) => ({ node, home: place.cluster.homeOf(node) });
+    await (await place.open(desk(), old('retired'))).close();
+    const a = await place.open(desk());
+    const b = await place.open(desk(), old('b'));
+    await say(a, 'ann', 'Quixobar');
+    const restore = await dump(place);
+    await a.close();
+    await b.forgetUser('ann');
+    await b.close();
+    const restored = await restore();
+    const retired = await start(restored, old('retired'));
+    expect(retired.reason).toContain('the nodes that ran last');
+    await retired.abort();
+    const stale = await start(restored, old('a'));
+    expect(stale.reason).toMatch(/later erasures: b$/);
+    const last = await restored.open(desk(), old('b'));
+    expect(await say(await stale.app, 'ann', 'back')).toBe('');
+    // The witness of an old state directory stays ahead of the database.
+    await last.close();
+    expect(await say(await restored.open(desk(), old('b')), 'ann')).toBe('back');
+  });
+
+  it('is only degraded without end users, but waits if it has remote members', async () => {
+    const Job = defineContract('job', Type.Object({}));
+    const jobs = fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => null)] });
+    const place = await newPlace();
+    const first = await place.open(jobs);
+    await first.send(Job, {});
+    await first.close();
+    const restored = await (await dump(place))();
+    const app = await restored.open(jobs);
+    expect(await app.readiness()).toMatchObject({ status: 'degraded', reasons: [expect.stringContaining(APPLY)] });
+    await forget(restored, '--none');
+    await until(async () => (await app.readiness()).status === 'ready');
+    await app.close();
+
+    const { database } = await place.cluster.link();
+    await KeyTable.merge(database, 'shop', [['name/kiosk', { key: 'lost', since: 1, issuedAt: 1 }]]);
+    const withMembers = await (await dump(place))();
+    await KeyTable.merge(database, 'shop', [['key/lost', { ended: 'revoked', at: 2 }]]);
+    const node = await start(withMembers, {}, jobs);
+    expect(node.reason).toContain(APPLY);
+    const list = await saveList(place.flags);
+    expect(JSON.parse(list.out).revocations).toEqual([{ fleet: 'shop', key: 'lost', members: ['kiosk'], at: 2 }]);
+    await forget(withMembers, '--apply', list.file);
+    expect(await (await node.app).mesh.revoke(['kiosk'])).toMatchObject([{ revokedAt: 2 }]);
+  });
+
+  it('takes a dump of 0.3.0 for a restore but not an upgrade, and an earlier witness reveals a snapshot', async () => {
+    const place = await newPlace();
+    const asEarlier = async (where) => {
+      rmSync(join(place.home, 'cluster/shop/erasures.position'));
+      await psql(where, '-c', 'DELETE FROM skein.erasure_head');
+    };
+    const first = await place.open(desk());
+    await say(first, 'ann');
+    await first.close();
+    await asEarlier(place);
+    await psql(place, '-c', 'DELETE FROM skein.erasure_origin');
+    const restored = await (await dump(place))();
+    const upgraded = await place.open(desk());
+    await upgraded.forgetUser('ann');
+    await upgraded.close();
+    const node = await start(restored);
+    expect(node.reason).toContain(APPLY);
+    await forget(restored, '--none');
+    await (await node.app).close();
+    await asEarlier(restored);
+    expect((await start(restored, { home: place.home })).reason).toContain(APPLY);
+  });
+
+  it('follows a failover, and a new node takes an unseen one for a restore', async () => {
+    const place = await ownServer();
+    const timeline = () => place.postgres.program('psql', place.store, '-XAtc', 'SELECT timeline FROM skein.erasure_origin');
+    const running = await place.open(desk());
+    await running.forgetUser('bob');
+    await place.stop().then(() => place.promote());
+    await expect.poll(timeline, { interval: 500, timeout: 60_000 }).toMatchObject({ stdout: '00000002\n' });
+    expect(await say(running, 'ann')).toBe('');
+    await running.close();
+    await place.stop().then(() => place.promote());
+    const fresh = await start(place, { home: newHome() });
+    expect(fresh.reason).toContain(APPLY);
+    await fresh.abort();
+    expect((await start(place)).reason).toBeNull();
+  });
+
+  it.each(['a snapshot', 'a new timeline'])('stops a running node when %s loses an erasure', async (kind) => {
+    const place = await ownServer();
+    const { postgres } = place;
+    const crashed = Promise.withResolvers();
+    const running = await place.open(desk(), { onEvent: (event) => event.kind === 'crashed' && crashed.resolve(event.detail) });
+    await say(running, 'ann', 'Quixobar');
+    await postgres.program('pg_basebackup', '-d', place.store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+    await running.forgetUser('ann');
+    await place.stop();
+    const list = await saveList(place.flags);
+    expect([list.code, JSON.parse(list.out).erasures.length, list.err]).toEqual([4, 1, expect.stringContaining('PostgreSQL')]);
+    rmSync(postgres.data, { recursive: true });
+    renameSync(`${postgres.data}.saved`, postgres.data);
+    const answer = say(running, 'ann').catch(() => 'refused');
+    await (kind === 'a snapshot' ? postgres.run() : place.promote());
+    expect([await crashed.promise, await answer]).toEqual([expect.stringContaining('was restored'), 'refused']);
+    await running.close();
+    expect(await say(await place.open(desk()), 'ann')).toBe('');
+  });
+
+  it('a node that was down removes a deleted chat from its policy log', async () => {
+    const { definition, support, say: chat } = await chatFleet();
+    const place = await newPlace();
+    const logs = (text) => filesWith(join(place.home, 'policy'), text).length;
+    const first = await place.open(definition);
+    await chat(first, 'main', 'Quixobar');
+    await chat(first, 'other', 'Zanzubar');
+    await first.close();
+    await chatStore(await place.open(definition, { node: 'b' }), support).delete('ann', 'main');
+    expect(logs('Quixobar')).toBe(1);
+    await place.open(definition);
+    expect([logs('Quixobar'), logs('Zanzubar')]).toEqual([0, 1]);
+  });
+
+  it('a starting node outlasts a connection timeout', async () => {
+    const place = await newPlace();
+    const url = new URL(place.cluster.store);
+    const { port, hostname } = url;
+    let connections = 0;
+    const proxy = createServer((socket) => {
+      if (connections++ === 0) socket.resume().on('error', () => {});
+      else pipeline(socket, connect(Number(port), hostname), socket, () => {});
+    });
+    await once(proxy.listen(0, hostname), 'listening');
+    onTestFinished(() => void proxy.close());
+    url.port = proxy.address().port;
+    const node = await start(place, { store: url.href });
+    expect([node.reason, await say(await node.app, 'ann')]).toEqual([expect.stringContaining('did not answer'), '']);
+    await (await node.app).close();
+  });
+});
