@@ -121,6 +121,26 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([await say(app, 'ann'), await say(app, 'bob'), (await messages()).code]).toEqual(['', 'Zanzubar', 0]);
   });
 
+  it("runs the compensation of an erased user's open message before it starts", async () => {
+    const effects = [];
+    const definition = desk(async ({ text }, ctx) => {
+      if (text !== 'open') return;
+      await ctx.step('charge', () => effects.push('charge'));
+      ctx.onAbort('refund', () => effects.push('refund'));
+      await ctx.sleep(3_600_000);
+    });
+    const place = await newPlace();
+    const first = await place.open(definition);
+    await say(first, 'ann', 'Quixobar');
+    const { id } = await first.send(Say, { from: 'ann', text: 'open' });
+    await expect.poll(() => first.describe(id)).toMatchObject({ state: 'waiting' });
+    const restore = await dump(place);
+    await first.forgetUser('ann');
+    await first.close();
+    const app = await (await restore()).open(definition, { home: place.home });
+    expect([effects, await say(app, 'ann')]).toEqual([['charge', 'refund', 'refund'], '']);
+  });
+
   it('does not trust the copy of a node that another has outlived, or one that is older than the backup', async () => {
     const place = await newPlace();
     const old = (node) => ({ node, home: place.cluster.homeOf(node) });
