@@ -1,5 +1,6 @@
 /** The stored rows of the key registry, and the interface of their store. */
 import type { Json } from '../../../core/kernel/index.ts';
+import type { MemberGrant } from '../users/token-types.ts';
 
 /** The row `name/<name>`. */
 export interface NameRow {
@@ -13,6 +14,22 @@ export interface NameRow {
   readonly issuedAt?: number;
   /** Why the member is quarantined on every node. */
   readonly quarantine?: string;
+  /** The id of the key's `Enrolment`. Only a remote member has one. */
+  readonly enrolment?: string;
+  /** When `enrolment` was last set. */
+  readonly enrolledAt?: number;
+  /** The node of a cluster that first enrolled the key. */
+  readonly enrolledBy?: string;
+}
+
+/** The row `enrolment/<id>`: the grant of a token, and what members declared when they last joined under it. */
+export interface Enrolment {
+  readonly grant: MemberGrant;
+  /** Finds the grant when the token can no longer be decrypted. */
+  readonly tokenHash: string;
+  readonly actions: readonly string[];
+  readonly offers: readonly string[];
+  readonly labels: Readonly<Record<string, string>>;
 }
 
 /** The row `key/<public key>`, which exists once the key may no longer be used. A revoked token has one under its id. */
@@ -24,7 +41,7 @@ export interface EndedKey {
 }
 
 /** A row by its id; null deletes it. The row `entry/<uuid>` is a ledger entry that has not been written yet. */
-export type KeyRow = readonly [id: string, value: NameRow | EndedKey | Json];
+export type KeyRow = readonly [id: string, value: NameRow | EndedKey | Enrolment | Json];
 
 export interface KeyRowStore {
   /** Returns the rows that were written since the last call of either method; at first, all of them. */

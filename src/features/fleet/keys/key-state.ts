@@ -5,8 +5,10 @@
 import { type Json, SkeinError } from '../../../core/kernel/index.ts';
 import { reportKey } from '../mesh/sector-report.ts';
 import type { RevokedKey } from '../mesh/types.ts';
-import type { EndedKey, KeyRow, NameRow } from './key-rows.ts';
-import { isTokenId } from './token-ids.ts';
+import type { MemberGrant } from '../users/token-types.ts';
+import { type EnrolledGroup, enrolmentId, Enrolments, grantEnd, hashToken } from './enrolments.ts';
+import type { EndedKey, Enrolment, KeyRow, NameRow } from './key-rows.ts';
+import { isToken, isTokenId } from './token-ids.ts';
 import type { VerifiedKey } from './verify.ts';
 
 const NAMES_PER_ENTRY = 100;
@@ -20,6 +22,7 @@ export class KeyState {
   readonly ended: Map<string, EndedKey> = new Map();
   /** The rotated keys among `ended`, in the order in which they were applied. */
   readonly rotated: Set<string> = new Set();
+  readonly enrolments: Enrolments = new Enrolments();
   readonly rowsMax: number;
   readonly #namesByKey = new Map<string, Set<string>>();
   /** By `NameRow.issuedAt`. */
@@ -38,17 +41,21 @@ export class KeyState {
       else this.ended.set(subject, value as EndedKey);
       if (this.ended.get(subject)?.ended === 'rotated') this.rotated.add(subject);
       else this.rotated.delete(subject);
+      for (const name of this.namesOf(subject)) this.enrolments.index(name, this.names.get(name)!, value === null);
       return [id, before];
     }
+    if (id.startsWith('enrolment/')) return [id, this.enrolments.apply(subject, value as Enrolment | null)];
     if (!id.startsWith('name/')) return [id, null];
     const [before, row] = [this.names.get(subject), value as NameRow | null];
     const former = before && this.#namesByKey.get(before.key);
     if (former?.delete(subject) === true && former.size === 0) this.#namesByKey.delete(before!.key);
     this.#countName(before?.issuedAt, -1);
     this.#countName(row?.issuedAt, 1);
+    if (before !== undefined) this.enrolments.index(subject, before, false);
     if (row === null) this.names.delete(subject);
     else {
       this.names.set(subject, row);
+      this.enrolments.index(subject, row, !this.ended.has(row.key));
       this.#namesByKey.set(row.key, (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject));
     }
     return [id, before ?? null];
@@ -56,6 +63,27 @@ export class KeyState {
 
   namesOf(key: string): string[] {
     return [...(this.#namesByKey.get(key) ?? [])];
+  }
+
+  /** The members that have a stored, unrevoked key and a grant in force, connected or not. Takes time per group, not per name. */
+  enrolled(now: number): EnrolledGroup[] {
+    return this.enrolments.groups((grant) => this.isInForce(grant, now));
+  }
+
+  /** The name's enrolment, even if its key or its grant has ended. */
+  enrolmentOf(name: string): Enrolment | undefined {
+    return this.enrolments.rows.get(this.names.get(name)?.enrolment ?? '');
+  }
+
+  isInForce(grant: MemberGrant, now: number): boolean {
+    return now < grantEnd(grant) && this.revokedAt(grant.id) === null;
+  }
+
+  /** The enrolment to which a client with this token and these public keys lays claim. It has yet to prove that it has the key. */
+  findEnrolment(token: string, keys: readonly string[]): Enrolment | undefined {
+    const tokenHash = hashToken(token);
+    const own = keys.flatMap((key) => this.namesOf(key)).flatMap((name) => this.enrolmentOf(name) ?? []);
+    return own.find((enrolment) => enrolment.tokenHash === tokenHash) ?? own.at(-1) ?? this.enrolments.ofToken(token);
   }
 
   /** When the key was revoked, or null. */
@@ -112,10 +140,13 @@ export class KeyChange {
   readonly rows: Map<string, KeyRow[1]> = new Map();
   readonly entries: Json[] = [];
   readonly #now: number;
+  readonly #node: string | undefined;
   readonly #undo: KeyRow[] = [];
 
-  constructor(state: KeyState, now: number) {
-    [this.state, this.#now] = [state, now];
+  constructor(state: KeyState, now: number, node?: string) {
+    this.state = state;
+    this.#now = now;
+    this.#node = node;
   }
 
   undo(): void {
@@ -149,6 +180,7 @@ export class KeyChange {
     names: readonly string[],
     issuedAt: number,
     replaceable: ReadonlyMap<string, string>,
+    enrolment?: Enrolment,
   ): Map<string, KeyRefusal> {
     const { key, isTemporary } = verified;
     this.state.requireRoom(names, issuedAt);
@@ -171,18 +203,31 @@ export class KeyChange {
         added.push(name);
       }
     }
-    if (added.length > 0) this.#log('registered', key, added, { temporary: isTemporary });
+    const token = enrolment && { token: enrolment.grant.id };
+    if (added.length > 0) this.#log('registered', key, added, { temporary: isTemporary, ...token });
+    if (enrolment !== undefined)
+      this.#enrol(
+        key,
+        names.filter((name) => !refused.has(name)),
+        new Set(added),
+        enrolment,
+      );
     return refused;
   }
 
   /**
-   * Revokes public keys, the keys of names, and tokens by id. An agent's name also stands for its workers on each node.
+   * Revokes public keys, the keys of names, and tokens. An agent's name also stands for its workers on each node.
    *
    * @throws SkeinError with the code `not-found`, before anything is changed.
    */
   revoke(targets: readonly string[]): RevokedKey[] {
     const { state } = this;
     const keys = targets.flatMap((target) => {
+      if (isToken(target)) {
+        const id = state.enrolments.ofToken(target)?.grant.id;
+        if (id !== undefined) return [id];
+        throw new SkeinError('not-found', 'nothing was revoked: a given token is invalid or expired, and has enrolled no key');
+      }
       if (isTokenId(target) || state.ended.has(target) || state.namesOf(target).length > 0) return [target];
       const found = [...state.names].filter(([name]) => name === target || name.startsWith(`${target}@`));
       if (found.length > 0) return found.map(([, { key }]) => key);
@@ -225,9 +270,30 @@ export class KeyChange {
     }
   }
 
+  /** Forgets the enrolments that no name has any more, as when members get a new token for each connection. */
+  pruneEnrolments(): void {
+    const unused = new Set(this.state.enrolments.rows.keys());
+    for (const { enrolment = '' } of this.state.names.values()) unused.delete(enrolment);
+    for (const id of unused) this.put(`enrolment/${id}`, null);
+  }
+
   put(id: string, value: KeyRow[1]): void {
     this.rows.set(id, value);
     this.#undo.push(this.state.apply([id, value]));
+  }
+
+  /** `added` are the names whose ledger entry already has the token. */
+  #enrol(key: string, names: readonly string[], added: ReadonlySet<string>, enrolment: Enrolment): void {
+    if (names.length === 0) return;
+    const id = enrolmentId(enrolment);
+    const token = enrolment.grant.id;
+    const renewed = names.filter((name) => !added.has(name) && this.state.enrolmentOf(name)?.grant.id !== token);
+    if (renewed.length > 0) this.#log('enrolled', key, renewed, { token });
+    // Written even if it is known, because a node does not learn what another has pruned.
+    this.put(`enrolment/${id}`, enrolment);
+    const node = this.#node !== undefined && { enrolledBy: this.#node };
+    for (const name of names)
+      this.put(`name/${name}`, { ...node, ...this.state.names.get(name)!, enrolment: id, enrolledAt: this.#now });
   }
 
   #log(event: string, key: string, names: readonly string[], details: Readonly<Record<string, Json>> = {}): void {

@@ -9,6 +9,7 @@ import type { ClusterNode } from '../cluster/types.ts';
 import type { RevokedKey } from '../mesh/types.ts';
 import { partitionDirectory } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
+import { enrolmentId } from './enrolments.ts';
 import { KeyFile } from './key-file.ts';
 import type { KeyRow, KeyRowStore } from './key-rows.ts';
 import { KeyChange, type KeyRefusal, KeyState } from './key-state.ts';
@@ -84,8 +85,13 @@ export class KeyRegistry {
 
   /** Registers a key for names (see `KeyChange.register`). Resolves with those that are refused. */
   async register(...args: Parameters<KeyChange['register']>): Promise<ReadonlyMap<string, KeyRefusal>> {
-    const [{ key }, names] = args;
-    const isRegistered = !this.state.ended.has(key) && names.every((name) => this.state.names.get(name)?.key === key);
+    const [{ key }, names, , , enrolment] = args;
+    const id = enrolment && enrolmentId(enrolment);
+    const isCurrent = (name: string): boolean => {
+      const row = this.state.names.get(name);
+      return row?.key === key && (id === undefined || (row.enrolment === id && this.state.enrolments.rows.has(id)));
+    };
+    const isRegistered = !this.state.ended.has(key) && names.every(isCurrent);
     return isRegistered ? new Map() : this.#request((change) => change.register(...args));
   }
 
@@ -140,7 +146,7 @@ export class KeyRegistry {
     let rows: readonly KeyRow[] = [];
     const decide = (unread: readonly KeyRow[]): readonly KeyRow[] => {
       this.#apply(unread);
-      const change = new KeyChange(this.state, Date.now());
+      const change = new KeyChange(this.state, Date.now(), this.#options.cluster?.name);
       this.#prune(change);
       for (const request of batch)
         try {
@@ -166,9 +172,10 @@ export class KeyRegistry {
 
   #prune(change: KeyChange): void {
     const { retention } = this.#options.definition;
-    if (retention === undefined || performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;
+    if (performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;
     this.#prunedAt = performance.now();
-    change.prune(Math.max(KEEP_MS_MIN, retention.maxAgeMs));
+    if (retention !== undefined) change.prune(Math.max(KEEP_MS_MIN, retention.maxAgeMs));
+    change.pruneEnrolments();
   }
 
   #apply(rows: readonly KeyRow[]): void {

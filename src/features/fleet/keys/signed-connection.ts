@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import { type AskLine, type KeyLine, nameTakenMessage, type NodeLine, type SignedLine } from '../mesh/member-lines.ts';
+import type { Enrolment } from './key-rows.ts';
 import type { KeyRefusal } from './key-state.ts';
 import type { KeyHolder, SectorKeys } from './sector-keys.ts';
 import type { AnswersStatement, CommitsStatement, RequestFields, SignedStatement, SigningContext } from './statement.ts';
@@ -64,10 +65,15 @@ export class SignedConnection implements KeyHolder {
     [this.#keys, this.#connection] = [keys, connection];
   }
 
+  /** The key that the client has proved to have. */
+  get key(): string | null {
+    return this.#verified?.key ?? null;
+  }
+
   mayHold(name: string): boolean {
     const { state } = this.#keys.registry;
     const allows = (key: string | null): boolean => state.refuseName(name, key, this.issuedAt) === null;
-    return allows(this.#verified?.key ?? null) || (this.#next !== null && allows(this.#next));
+    return allows(this.key) || (this.#next !== null && allows(this.#next));
   }
 
   evict(name: string): void {
@@ -105,12 +111,16 @@ export class SignedConnection implements KeyHolder {
    *
    * @throws SkeinError if a name belongs to another key.
    */
-  admit(names: readonly string[], reserved: readonly string[]): readonly string[] | Promise<readonly string[]> {
+  admit(
+    names: readonly string[],
+    reserved: readonly string[],
+    enrolment?: Enrolment,
+  ): readonly string[] | Promise<readonly string[]> {
     this.#hasJoined = true;
     const { registry } = this.#keys;
     const excluded = new Set(reserved);
     const unreserved = [...new Set(names)].filter((name) => !excluded.has(name));
-    if (this.#verified !== null) return this.#register(this.#verified, names, unreserved);
+    if (this.#verified !== null) return this.#register(this.#verified, names, unreserved, enrolment);
     const requireNoKey = (): readonly string[] => {
       for (const name of unreserved) {
         const refusal = registry.state.refuseName(name, null, this.issuedAt);
@@ -166,7 +176,12 @@ export class SignedConnection implements KeyHolder {
     else this.#receiveCommits(statement, signed);
   }
 
-  async #register(verified: VerifiedKey, names: readonly string[], unreserved: readonly string[]): Promise<readonly string[]> {
+  async #register(
+    verified: VerifiedKey,
+    names: readonly string[],
+    unreserved: readonly string[],
+    enrolment?: Enrolment,
+  ): Promise<readonly string[]> {
     const { registry } = this.#keys;
     await registry.refresh();
     const present = new Map(
@@ -192,6 +207,7 @@ export class SignedConnection implements KeyHolder {
       unreserved.filter((name) => !taken.has(name)),
       this.issuedAt,
       present,
+      enrolment,
     );
     if (refused !== undefined) throw refusedName(refused[1], refused[0]);
     if (taken.size > 0)

@@ -18,10 +18,14 @@ export function isTokenId(target: string): boolean {
   return target.startsWith(PREFIX);
 }
 
+export function isToken(target: string): boolean {
+  return /^skein_member\.[^.]+\.[\w-]{100}/.test(target);
+}
+
 /**
- * Replaces a token by its id, and leaves any other target of a revocation as it is.
+ * Replaces a valid token by its id, and leaves any other target of a revocation as it is.
  *
- * @throws SkeinError with the code `not-found` for a token or an id that is not valid in this fleet.
+ * @throws SkeinError with the code `not-found` for an id that is not valid in this fleet.
  */
 export async function resolveTarget(
   fleet: string,
@@ -30,10 +34,9 @@ export async function resolveTarget(
 ): Promise<string> {
   if (isTokenId(target) && withCheckDigits(fleet, target.slice(0, -CHECK_DIGITS)) !== target)
     throw new SkeinError('not-found', `nothing was revoked: ${target} is not the id of a token of the fleet ${fleet}`);
-  if (!/^skein_member\.[^.]+\.[\w-]{100}/.test(target)) return target;
-  const checked = await check(target);
-  if (typeof checked === 'string') throw new SkeinError('not-found', `nothing was revoked: a given token is ${checked}`);
-  return checked.grant.id;
+  if (!isToken(target)) return target;
+  const { grant } = await check(target);
+  return typeof grant === 'string' ? target : grant.id;
 }
 
 function withCheckDigits(fleet: string, text: string): string {

@@ -1,13 +1,15 @@
 /**
- * What a node adds to the connection of a client on another machine, which it does not trust: admission by token, the limits of
- * that token, the lease, and the measurements of latency and clock. See docs/reference/member-protocol.md.
+ * What a node adds to the connection of a client on another machine, which it does not trust: its `Admission`,
+ * limits, the lease, and the measurements of latency and clock. See docs/reference/member-protocol.md.
  */
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
-import { errorMessage, getField, InvalidDataError } from '../../../core/kernel/index.ts';
+import { errorMessage, InvalidDataError } from '../../../core/kernel/index.ts';
 import { oneWayDelays, type RemotePath } from '../../mesh/core/index.ts';
-import type { MemberGrant, MemberTokenCheck } from '../users/token-types.ts';
+import type { Enrolment } from '../keys/key-rows.ts';
+import type { MemberGrant } from '../users/token-types.ts';
 import { Alarm } from './alarm.ts';
 import type { ClientLine, JoinLine, NodeLine, PingLine, SpendLine } from './member-lines.ts';
+import { Admission, type Credentials, type Refusal } from './remote-admission.ts';
 import type { NameHolder, RemoteMembers } from './remote-members.ts';
 import type { Sector } from './sector.ts';
 
@@ -18,7 +20,7 @@ const OPEN_SPENDS_MAX = 1_024;
 /** For how many leases a connection may be without members. */
 const IDLE_LEASES_MAX = 10;
 const ROUND_TRIPS_KEPT = 8;
-/** How often the token is checked again, because the fleet's secret may have been replaced. */
+/** How often the token is checked again, because the fleet's secret may have been replaced. It then enrols no more. */
 const RECHECK_MS = 10_000;
 const TICKET_MS = 86_400_000;
 /** Smaller changes of a measurement are not passed on, because each one wakes the coordinator. */
@@ -29,22 +31,25 @@ export interface SessionConnection {
   /** Handles a line that has passed the checks. */
   apply(line: ClientLine): void | Promise<void>;
   onAdmitted(grant: MemberGrant): void;
+  /** The key that the client has proved to have. */
+  key(): string | null;
   /** Calls `join` with the names that the connection's key allows, unless the connection closes first. */
-  admitNames(names: readonly string[], join: (names: readonly string[]) => void): void | Promise<void>;
+  admitNames(names: readonly string[], join: (names: readonly string[]) => void, enrolment: Enrolment): void | Promise<void>;
   /** Sends an error, closes the connection and calls `close`. */
   end(code: string, message: string): void;
 }
 
 export class RemoteSession implements NameHolder {
-  readonly #token: string;
+  readonly #credentials: Credentials;
   readonly #sector: Sector;
   readonly #members: RemoteMembers;
   readonly #connection: SessionConnection;
   readonly #leaseEnd: Alarm;
   readonly #names = new Set<string>();
   readonly #roundTripsMs: number[] = [];
-  #admission: Exclude<MemberTokenCheck, string> | null = null;
-  #ticketKey: KeyObject | null = null;
+  #admission: Admission | null = null;
+  /** Newest first. A connection outlasts the fleet's secret, and so must the tickets that it was given. */
+  readonly #ticketKeys: KeyObject[] = [];
   #path: RemotePath | null = null;
   #onPath: (path: RemotePath) => void = () => {};
   #recheckAt = Infinity;
@@ -53,8 +58,8 @@ export class RemoteSession implements NameHolder {
   #openSpends = 0;
   #isClosed = false;
 
-  constructor(token: string, sector: Sector, members: RemoteMembers, connection: SessionConnection) {
-    this.#token = token;
+  constructor(credentials: Credentials, sector: Sector, members: RemoteMembers, connection: SessionConnection) {
+    this.#credentials = credentials;
     this.#sector = sector;
     this.#members = members;
     this.#connection = connection;
@@ -72,7 +77,7 @@ export class RemoteSession implements NameHolder {
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
     const { grant } = this.#admission;
     if (line.type === 'ping') return this.#ping(line, grant);
-    if (line.type === 'join') return this.#join(line, grant);
+    if (line.type === 'join') return this.#join(line);
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'identify' || line.type === 'key') return this.#connection.apply(line);
     if (this.#path === null) throw new InvalidDataError(`a ${line.type} line is not expected before join`);
@@ -92,10 +97,8 @@ export class RemoteSession implements NameHolder {
   }
 
   /** Proof that the client took part in the operation `id`. Any node can check it, because the client may have reconnected. */
-  ticket(id: string, expiresAt: number = Date.now() + TICKET_MS): string {
-    // `createHmac` is several times faster with a `KeyObject`.
-    this.#ticketKey ??= createSecretKey(this.#admission!.ticketKey);
-    return `${expiresAt}.${createHmac('sha256', this.#ticketKey).update(`${expiresAt} ${id}`).digest('base64url')}`;
+  ticket(id: string): string {
+    return signTicket(this.#ticketKeys[0]!, id, Date.now() + TICKET_MS);
   }
 
   spendEnded(isDurable: boolean): void {
@@ -113,7 +116,7 @@ export class RemoteSession implements NameHolder {
   }
 
   endIfRevoked(): void {
-    if (this.#admission !== null) this.#refuseRevoked(this.#admission.grant);
+    this.#refuse(this.#admission?.refusal() ?? null);
   }
 
   close(): void {
@@ -122,45 +125,46 @@ export class RemoteSession implements NameHolder {
     this.release(this.#names);
   }
 
-  /** Returns whether the token is revoked, and the connection has ended. */
-  #refuseRevoked({ id }: MemberGrant): boolean {
-    if (this.#sector.keys.registry.state.revokedAt(id) === null) return false;
-    this.#connection.end('unauthenticated', `the token is revoked: its id is ${id}`);
-    return true;
+  /** Returns whether there is a refusal, and the connection has ended. */
+  #refuse(refusal: Refusal | null): boolean {
+    if (refusal !== null) this.#connection.end(refusal.code, refusal.message);
+    return refusal !== null;
   }
 
   #checkToken(): void {
     this.#recheckAt = Infinity;
-    this.#members.checkToken(this.#token).then(
-      (check) => this.#applyCheck(check),
-      (error: unknown) => {
-        this.#recheckAt = performance.now() + RECHECK_MS;
-        if (this.#admission !== null || this.#isClosed) return;
-        // The cause may name files and hosts, and the client is not authenticated.
-        this.#sector.warn(`a member token could not be checked: ${errorMessage(error)}`);
-        this.#connection.end('unavailable', "the node cannot check tokens now; the fleet's log has the cause");
-      },
-    );
+    this.#admit().catch((error: unknown) => {
+      this.#recheckAt = performance.now() + RECHECK_MS;
+      if (this.#admission !== null || this.#isClosed) return;
+      // The cause may name files and hosts, and the client is not authenticated.
+      this.#sector.warn(`a member token could not be checked: ${errorMessage(error)}`);
+      this.#connection.end('unavailable', "the node cannot check tokens now; the fleet's log has the cause");
+    });
   }
 
-  #applyCheck(check: MemberTokenCheck): void {
+  async #admit(): Promise<void> {
+    const check = await this.#members.checkToken(this.#credentials.token);
+    const admission = this.#admission ?? (await Admission.open(this.#sector.keys.registry, this.#credentials, check));
     if (this.#isClosed) return;
-    if (check === 'invalid') return this.#connection.end('unauthenticated', 'the token is invalid');
-    if (check === 'expired') return this.#connection.end('token-expired', 'the token has expired');
-    if (this.#refuseRevoked(check.grant)) return;
+    if (!(admission instanceof Admission)) return void this.#refuse(admission);
+    admission.update(check);
+    if (this.#refuse(admission.refusal())) return;
+    // `createHmac` is several times faster with a `KeyObject`.
+    const ticketKey = createSecretKey(check.ticketKey);
+    if (this.#ticketKeys[0]?.equals(ticketKey) !== true) this.#ticketKeys.unshift(ticketKey);
     this.#recheckAt = performance.now() + RECHECK_MS;
     if (this.#admission !== null) return;
     if (!this.#sector.guard.isInformed()) return this.#connection.end('unavailable', 'the node has no lease');
-    this.#admission = check;
-    this.#connection.onAdmitted(check.grant);
-    const { leaseMs } = check.grant;
+    this.#admission = admission;
+    this.#connection.onAdmitted(admission.grant);
+    const { leaseMs } = admission.grant;
     this.#leaseEnd.set(performance.now() + leaseMs);
     this.#connection.send({ type: 'admitted', leaseMs });
   }
 
   /** The client counts its lease from when it sent the ping, so it stops before the node drops it. */
   #ping(line: PingLine, grant: MemberGrant): void {
-    const remainingMs = grant.expiresAt - Date.now();
+    const remainingMs = this.#admission!.endsAt - Date.now();
     if (remainingMs <= 0) return this.#expire();
     if (this.#names.size > 0) this.#hadMembersAt = performance.now();
     if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
@@ -189,11 +193,10 @@ export class RemoteSession implements NameHolder {
   }
 
   #expire(): void {
-    if (Date.now() >= this.#admission!.grant.expiresAt) this.#connection.end('token-expired', 'the token has expired');
-    else this.#connection.end('lease-ended', 'the lease was not renewed in time');
+    this.#refuse(this.#admission!.refusal() ?? { code: 'lease-ended', message: 'the lease was not renewed in time' });
   }
 
-  #join(line: JoinLine, grant: MemberGrant): void | Promise<void> {
+  #join(line: JoinLine): void | Promise<void> {
     if (this.#path === null) throw new InvalidDataError('join must follow a ping that has "roundTripMs"');
     const { members, ...declaration } = line;
     this.#joinedCount += members.length;
@@ -201,21 +204,24 @@ export class RemoteSession implements NameHolder {
       return this.#connection.end('overloaded', `the contracts and labels of a join exceed ${DECLARATION_CHARS_MAX} characters`);
     if (Math.max(this.#joinedCount, this.#members.size + members.length) > MEMBERS_MAX)
       return this.#connection.end('overloaded', `a node takes at most ${MEMBERS_MAX} remote members`);
-    const excess = findExcess(line, grant);
-    if (excess !== null) return this.#connection.end('forbidden', `the token does not allow ${excess}`);
+    const enrolment = this.#admission!.join(line, this.#connection.key());
+    if ('code' in enrolment) return void this.#refuse(enrolment);
     // The key is checked first, because a claim disconnects the name's present holder.
-    return this.#connection.admitNames(members, (allowed) => this.#claim({ ...line, members: allowed }, grant));
+    return this.#connection.admitNames(
+      members,
+      (allowed) => this.#claim({ ...line, members: allowed, labels: enrolment.labels }),
+      enrolment,
+    );
   }
 
-  #claim(line: JoinLine, grant: MemberGrant): void {
+  #claim(line: JoinLine): void {
     const { members } = line;
     const added = members.filter((name) => !this.#names.has(name) && this.#names.add(name));
     this.#members.claim(this, added).then(
       () => {
         // Names may have left in the meantime.
         const remaining = members.filter((name) => this.#names.has(name));
-        if (remaining.length > 0)
-          void this.#connection.apply({ ...line, members: remaining, labels: grant.labels ?? line.labels ?? {} });
+        if (remaining.length > 0) void this.#connection.apply({ ...line, members: remaining });
       },
       (error: unknown) => this.#connection.end('unavailable', errorMessage(error)),
     );
@@ -224,8 +230,12 @@ export class RemoteSession implements NameHolder {
   #spend(line: SpendLine): void {
     const { id, key, ticket = '' } = line;
     const expiresAt = Number.parseInt(ticket, 10);
-    const [given, expected] = [Buffer.from(ticket), Buffer.from(this.ticket(id, expiresAt))];
-    if (key === undefined || !(Date.now() < expiresAt) || given.length !== expected.length || !timingSafeEqual(given, expected)) {
+    const given = Buffer.from(ticket);
+    const isSignedBy = (ticketKey: KeyObject): boolean => {
+      const expected = Buffer.from(signTicket(ticketKey, id, expiresAt));
+      return given.length === expected.length && timingSafeEqual(given, expected);
+    };
+    if (key === undefined || !(Date.now() < expiresAt) || !this.#ticketKeys.some(isSignedBy)) {
       const message = `the spending on ${id} was not recorded: it needs a key and a current ticket of that operation`;
       return this.#connection.send({ type: 'error', code: 'invalid-spend', message, key });
     }
@@ -235,18 +245,6 @@ export class RemoteSession implements NameHolder {
   }
 }
 
-/** Describes the first thing in the line that the token does not cover, or returns null. */
-function findExcess({ members, actions = [], offers = [], labels = {} }: JoinLine, grant: MemberGrant): string | null {
-  const names = new Set(grant.members);
-  const prefixes = grant.members.filter((one) => one.endsWith('*')).map((one) => one.slice(0, -1));
-  const name = members.find((one) => !names.has(one) && !prefixes.some((prefix) => one.startsWith(prefix)));
-  if (name !== undefined) return `the name ${name}`;
-  const contract = [...actions, ...offers].find(
-    (type) => grant.contracts?.some((one) => one === type || one === type.split('.')[2]) === false,
-  );
-  if (contract !== undefined) return `the contract ${contract}`;
-  const label = Object.entries(labels).find(
-    ([key, value]) => grant.labels !== undefined && getField(grant.labels, key) !== value,
-  );
-  return label === undefined ? null : `the label ${label.join('=')}`;
+function signTicket(key: KeyObject, id: string, expiresAt: number): string {
+  return `${expiresAt}.${createHmac('sha256', key).update(`${expiresAt} ${id}`).digest('base64url')}`;
 }

@@ -5,6 +5,7 @@ import type { MemberTokenOptions, UserTokenOptions } from './token-types.ts';
 
 const TOKEN_MS_MAX = 86_400_000;
 const MEMBER_TOKEN_MS_MAX = 366 * 86_400_000;
+const GRANT_MS_MAX = 10 * MEMBER_TOKEN_MS_MAX;
 
 /** Validates the options, and replaces contracts by their types. */
 export function acceptTokenOptions(
@@ -36,8 +37,14 @@ export function acceptMemberTokenOptions(
     contracts: is.listOf(aContract, 1),
     labels: is.recordOf(is.string),
     ttlMs: is.integer(1, MEMBER_TOKEN_MS_MAX),
+    grantMs: is.integer(1, GRANT_MS_MAX),
     leaseMs: is.integer(1_000, 60_000),
   });
+  const { ttlMs = 0, grantMs = Infinity } = options;
+  if (grantMs < ttlMs)
+    throw new InvalidOptionError(
+      `createMemberToken: the grant (${grantMs} ms) must last at least as long as the token (${ttlMs} ms)`,
+    );
   const { contracts, ...rest } = options;
   return { ...rest, ...(contracts !== undefined && { contracts: contracts.map(nameOf) }) };
 }

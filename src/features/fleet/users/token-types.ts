@@ -31,8 +31,10 @@ export interface MemberTokenOptions {
   readonly contracts?: readonly (Contract | string)[] | undefined;
   /** The members get these labels, and may claim no others. Default: they choose their own. */
   readonly labels?: Readonly<Record<string, string>> | undefined;
-  /** The token's lifetime in milliseconds, at most 366 days. Default: a day. */
+  /** How long the token enrols keys, in milliseconds, at most 366 days. Default: a day, or `grantMs` if that is shorter. */
   readonly ttlMs?: number | undefined;
+  /** How long the keys that it enrols are admitted, in milliseconds from now: from `ttlMs`, the default, to 3,660 days. */
+  readonly grantMs?: number | undefined;
   /** How long a member may go on working without hearing from its node, from 1,000 to 60,000 milliseconds. Default: 5,000. */
   readonly leaseMs?: number | undefined;
 }
@@ -45,6 +47,8 @@ export interface MemberToken {
   readonly token: string;
   /** When it expires, in milliseconds since the epoch. */
   readonly expiresAt: number;
+  /** When the keys that it enrols are no longer admitted. Present if `grantMs` was given. */
+  readonly grantExpiresAt?: number;
 }
 
 /** What a member token allows. */
@@ -56,10 +60,15 @@ export interface MemberGrant {
   readonly leaseMs: number;
   readonly issuedAt: number;
   readonly expiresAt: number;
+  /** Default: `expiresAt`. */
+  readonly grantExpiresAt?: number;
 }
 
 /** `ticketKey` is a secret of the fleet's nodes, with which they recognize each other's spending tickets. */
-export type MemberTokenCheck = { readonly grant: MemberGrant; readonly ticketKey: Uint8Array } | 'expired' | 'invalid';
+export interface MemberTokenCheck {
+  readonly grant: MemberGrant | 'expired' | 'invalid';
+  readonly ticketKey: Uint8Array;
+}
 
 /** Made only within the fleet's process, because the answer holds a secret. */
 export interface MemberTokenRequest {
@@ -78,7 +87,7 @@ export interface UserTokenMethods {
    */
   createUserToken(options: UserTokenOptions): Promise<UserToken>;
   /**
-   * Creates a token with which `connectMember` joins the mesh through any node. It reaches nothing else, and nothing is stored.
+   * Creates a token with which `connectMember` enrols its key in the mesh, through any node. It reaches nothing else.
    *
    * @example
    * const { token } = await app.createMemberToken({ members: ['sensor-*'], contracts: [Switch] });

@@ -95,16 +95,22 @@ export class UserTokens {
   }
 
   async #createForMembers(options: MemberTokenOptions): Promise<MemberToken> {
-    const { ttlMs = MEMBER_TTL_MS, leaseMs = LEASE_MS, ...scope } = acceptMemberTokenOptions(options);
+    const {
+      grantMs,
+      ttlMs = Math.min(MEMBER_TTL_MS, grantMs ?? Infinity),
+      leaseMs = LEASE_MS,
+      ...scope
+    } = acceptMemberTokenOptions(options);
     checkArgument('createMemberToken', 'labels', scope.labels, is.optional(someLabels));
     const id = newTokenId(this.#source.definition.name);
-    const grant: MemberGrant = { ...scope, id, leaseMs, issuedAt: Date.now(), expiresAt: Date.now() + ttlMs };
-    return { id, ...this.#seal('member', grant, await this.#secret()) };
+    const issuedAt = Date.now();
+    const longer = grantMs !== undefined && { grantExpiresAt: issuedAt + grantMs };
+    const grant: MemberGrant = { ...scope, id, leaseMs, issuedAt, expiresAt: issuedAt + ttlMs, ...longer };
+    return { id, ...this.#seal('member', grant, await this.#secret()), ...longer };
   }
 
   async #checkForMembers(token: string): Promise<MemberTokenCheck> {
     const grant = await this.#open<MemberGrant>('member', token);
-    if (typeof grant === 'string') return grant;
     return { grant, ticketKey: this.#deriveKey('member ticket', await this.#secret(), new Uint8Array()) };
   }
 
