@@ -24,7 +24,8 @@ export interface JoinMeshOptions<A extends Contracts = Contracts, F extends Cont
   readonly actions?: A;
   /**
    * The directory in which they store the ids of their commits, so that they refuse a repeat after the fleet was restored. With
-   * `false` they keep no ids, and commit whatever the fleet runs. Default: the state directory.
+   * `false` they keep no ids, and commit whatever the fleet runs. Default: they keep each id for a day, in the state directory if
+   * they can write there.
    */
   readonly commitLog?: string | false;
   /** The contracts that they answer in a gather. Requires `answer`. */

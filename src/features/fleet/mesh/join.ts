@@ -45,6 +45,6 @@ export async function joinMesh<
   const home = stateDirectory('joinMesh', options.home);
   const fleet = options.fleet ?? (await findFleet(home, undefined, timeoutMs)).name;
   const place =
-    commitLog === false ? undefined : { fleet, directory: resolve(commitLog ?? home), create: commitLog !== undefined };
+    commitLog === false ? undefined : { fleet, directory: resolve(commitLog ?? home), isChosen: commitLog !== undefined };
   return new JoinedProcess(options, () => findMemberSocket(home, fleet), place).start(timeoutMs);
 }

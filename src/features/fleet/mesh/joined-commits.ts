@@ -5,11 +5,14 @@ import { errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import type { HostOperation } from '../../mesh/core/index.ts';
 import { CommitLog, type Execution, repeatMessage } from '../remote/commit-log.ts';
 
+/** A fleet may let an idempotency key expire after a day, which it counts from a moment before the members prepare. */
+const KEY_MS = 86_400_000 - 60_000;
+
 export interface CommitLogPlace {
   readonly fleet: string;
   readonly directory: string;
-  /** Whether to create the directory. Only the fleet creates its state directory. */
-  readonly create: boolean;
+  /** Whether the user chose the directory. Only then is it created, and are its ids required and kept beyond a day. */
+  readonly isChosen: boolean;
 }
 
 interface OpenRun {
@@ -24,18 +27,21 @@ export class JoinedCommits {
   readonly #place: CommitLogPlace | undefined;
   readonly #log: CommitLog;
   readonly #runs = new Map<string, OpenRun>();
+  #hasWarned = false;
 
   /** Without a place, the ids are kept in memory only. */
   constructor(place: CommitLogPlace | undefined) {
     this.#place = place;
-    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`));
+    const leniency =
+      place?.isChosen === true ? undefined : { keepMs: KEY_MS, onStorageError: (error: unknown) => this.#warn(error) };
+    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`), leniency);
   }
 
   async load(): Promise<void> {
     if (this.#place === undefined) return;
-    const { directory, create } = this.#place;
+    const { directory, isChosen } = this.#place;
     try {
-      if (create) await mkdir(directory, { recursive: true, mode: 0o700 });
+      if (isChosen) await mkdir(directory, { recursive: true, mode: 0o700 });
       await this.#log.reload();
     } catch (cause) {
       const advice = 'Set commitLog to another directory, or to false';
@@ -48,7 +54,7 @@ export class JoinedCommits {
   /** Called before members prepare. */
   open({ id, run }: HostOperation): void {
     if (this.#runs.has(run)) return;
-    const execution = { fleet: this.#place?.fleet ?? '', id, run };
+    const execution = { fleet: this.#place?.fleet ?? '', id, run, begunAt: Date.now() };
     this.#runs.set(run, { execution, refusal: this.#log.isRepeat(execution) ? repeatMessage(id) : null });
   }
 
@@ -77,5 +83,15 @@ export class JoinedCommits {
 
   close(run: string): void {
     this.#runs.delete(run);
+  }
+
+  /** Does not use `onError`, where a program may treat every error as fatal. */
+  #warn(error: unknown): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    process.emitWarning(
+      `joinMesh: the ids of commits are kept only in memory, so a restarted member may repeat an action after a restore: ${errorMessage(error)}. Set commitLog to a writable directory`,
+      'SkeinWarning',
+    );
   }
 }

@@ -6,49 +6,75 @@ import { errorMessage, InvalidDataError, StorageError } from '../../../core/kern
 import { type KeyStorage, openLogStorage, type StoredLog } from '../keys/key-storage.ts';
 
 const KEPT = 10_000;
-/** An entry has the hashes of the fleet with the id, and of the run. The pattern skips what a torn write has left. */
-const ENTRY = /([0-9a-f]{16}) ([0-9a-f]{16})\n/g;
+/**
+ * An entry has the hashes of the fleet with the id, and of the run, after its time if it expires. The pattern skips what a torn
+ * write has left.
+ */
+const ENTRY = /(?:@(\d+) )?([0-9a-f]{16}) ([0-9a-f]{16})\n/g;
 const ENTRY_CHARS = 34;
+const TIME_CHARS = 15;
 
 /** One execution of an action. */
 export interface Execution {
   readonly fleet: string;
   readonly id: string;
   readonly run: string;
+  /** When the member was asked to prepare. Default: now. */
+  readonly begunAt?: number;
+}
+
+/** Keeps a log from refusing an id that the fleet has let expire, or one that cannot be stored. */
+export interface Leniency {
+  readonly keepMs: number;
+  /** Called when the storage fails. The ids are still kept in memory. */
+  readonly onStorageError: (error: unknown) => void;
 }
 
 export class CommitLog {
   readonly #stored: StoredLog | null;
-  readonly #runs = new Map<string, string>();
+  readonly #leniency: Leniency | undefined;
+  readonly #runs = new Map<string, { readonly run: string; readonly at: number }>();
   /** The writes that have not succeeded yet, by entry. */
   readonly #writing = new Map<string, Promise<void>>();
 
-  constructor(storage: KeyStorage | undefined) {
-    this.#stored = storage === undefined ? null : openLogStorage(storage, KEPT * ENTRY_CHARS);
+  constructor(storage: KeyStorage | undefined, leniency?: Leniency) {
+    const entryChars = ENTRY_CHARS + (leniency === undefined ? 0 : TIME_CHARS);
+    this.#leniency = leniency;
+    this.#stored = storage === undefined ? null : openLogStorage(storage, KEPT * entryChars);
   }
 
   /** Reads the storage, which an earlier process has written or another one shares. */
   async reload(): Promise<void> {
-    const text = (await this.#stored?.read()) ?? '';
+    const text = (await this.#stored?.read().catch(this.#leniency?.onStorageError)) ?? '';
     if (text.startsWith('{'))
       throw new InvalidDataError("the key's storage returns the key for every name: it must keep each item under its own name");
-    for (const [, action, run] of text.matchAll(ENTRY)) this.#remember(action!, run!);
+    // An entry without a time is at least as old as the next one.
+    let at = Date.now();
+    const newestFirst = [...text.matchAll(ENTRY)].toReversed();
+    const entries = newestFirst.map(([, time, action, run]) => [action!, run!, (at = Number(time ?? at))] as const);
+    for (const entry of entries.toReversed()) this.#remember(...entry);
+    const [last] = newestFirst;
+    if (this.#leniency !== undefined && last !== undefined && last[1] === undefined)
+      await this.#stored!.append(`@${Date.now()} ${last[0]}`).catch(this.#leniency.onStorageError);
   }
 
   isRepeat(execution: Execution): boolean {
     const [action, run] = hashes(execution);
-    return (this.#runs.get(action) ?? run) !== run;
+    const known = this.#runs.get(action);
+    return known !== undefined && known.run !== run && Date.now() - known.at < (this.#leniency?.keepMs ?? Infinity);
   }
 
   /** Adds an execution that is no repeat. Returns null if there is no write to wait for. */
   add(execution: Execution): Promise<void> | null {
     const [action, run] = hashes(execution);
     const entry = `${action} ${run}\n`;
-    if (this.#runs.has(action)) return this.#writing.get(entry) ?? null;
-    this.#remember(action, run);
+    if (this.#runs.get(action)?.run === run) return this.#writing.get(entry) ?? null;
+    const { begunAt = Date.now() } = execution;
+    this.#remember(action, run, begunAt);
     if (this.#stored === null) return null;
     const written = this.#stored
-      .append(entry)
+      .append(this.#leniency === undefined ? entry : `@${begunAt} ${entry}`)
+      .catch(this.#leniency?.onStorageError)
       .catch((cause: unknown) => {
         this.#runs.delete(action); // no member commits it
         throw new StorageError(`it did not commit, because it cannot store the action's id: ${errorMessage(cause)}`, { cause });
@@ -58,9 +84,9 @@ export class CommitLog {
     return written;
   }
 
-  #remember(action: string, run: string): void {
+  #remember(action: string, run: string, at: number): void {
     this.#runs.delete(action);
-    if (this.#runs.set(action, run).size > KEPT) this.#runs.delete(this.#runs.keys().next().value!);
+    if (this.#runs.set(action, { run, at }).size > KEPT) this.#runs.delete(this.#runs.keys().next().value!);
   }
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
 import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/lines.ts';
 import { fleet } from '../../../../src/index.ts';
@@ -127,10 +127,60 @@ test('a commitLog that cannot be used is refused at the start', async () => {
   expect(await namesOf(app)).toEqual(['idle']);
 });
 
-test('a member that cannot store the id of an action aborts it', async () => {
+test.each(['before', 'after'])('a state directory that is unwritable from %s the join costs only a warning', async (when) => {
+  const app = await opened(edge);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const block = () => mkdirSync(join(app.home, 'members-edge.commits'));
+  const commits = [];
+  if (when === 'before') block();
+  await joined(app, { members: ['a'], actions: [Switch], commit: ({ version }) => commits.push(version) });
+  if (when === 'after') block();
+  for (const version of [1, 2]) await app.mesh.act(Switch, { version }, SAFE);
+  expect(commits).toEqual([1, 2]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('kept only in memory'), 'SkeinWarning']]);
+});
+
+test('a key that the fleet no longer has runs again after a day, unless commitLog is set', async () => {
+  let log = '';
+  const actAfter = async (hours, isChosen = false) => {
+    const app = await opened(edge);
+    const file = join(app.home, 'members-edge.commits');
+    writeFileSync(
+      file,
+      log.replaceAll(/@(\d+)/g, (_, at) => `@${at - hours * 3_600_000}`),
+    );
+    const member = await joined(app, {
+      members: ['a'],
+      actions: [Switch],
+      commit() {},
+      ...(isChosen && { commitLog: app.home }),
+    });
+    const { members } = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'daily' });
+    await member.leave();
+    await app.close();
+    log = readFileSync(file, 'utf8');
+    return members[0].outcome;
+  };
+  expect(await actAfter(0, true)).toBe('committed');
+  expect(log).toMatch(/^\w{16} \w{16}\n$/); // as version 0.4.0 wrote it
+  expect(await actAfter(0)).toBe('aborted');
+  expect(await actAfter(24)).toBe('committed');
+  expect(await actAfter(23)).toBe('aborted');
+  expect(await actAfter(1, true)).toBe('aborted');
+  expect(await actAfter(0)).toBe('committed');
+});
+
+test('a member that cannot store the id of an action in its commitLog aborts it', async () => {
   const app = await opened(edge);
   const calls = [];
-  await joined(app, { members: ['a'], actions: [Switch], commit: () => calls.push('commit'), abort: () => calls.push('abort') });
+  await joined(app, {
+    members: ['a'],
+    actions: [Switch],
+    commitLog: app.home,
+    commit: () => calls.push('commit'),
+    abort: () => calls.push('abort'),
+  });
   mkdirSync(join(app.home, 'members-edge.commits'));
   const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
   expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining("cannot store the action's id") }]);
