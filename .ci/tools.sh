@@ -16,7 +16,7 @@ tools_for() {
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;
     memory) echo postgresql nats-server redis-server llama models ;;
-    mesh) echo postgresql nats-server iproute2 openssl curl chromium python_tools ;;
+    mesh) echo postgresql nats-server iproute2 openssl curl chromium nginx python_tools ;;
     surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go buildah debootstrap debian ;;
     *) return 1 ;;
   esac
@@ -33,7 +33,7 @@ debian_command() {
     python3-pytest) echo pytest-3 ;;
     python3-pip) echo pip3 ;;
     maven) echo mvn ;;
-    buildah | cargo | chromium | cmake | curl | debootstrap | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    buildah | cargo | chromium | cmake | curl | debootstrap | fish | git-crypt | git-lfs | nats-server | nginx | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
     *) return 1 ;;
   esac
 }

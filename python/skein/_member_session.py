@@ -22,6 +22,9 @@ _ADMISSION_S = 10
 _PONGS_BEFORE_JOIN = 4
 _PINGS_PER_LEASE = 5
 _MESSAGE_BYTES = 2**20
+_NO_UPGRADE = (
+    "the node answers, but the WebSocket upgrade does not reach it: a proxy must pass on the Upgrade and Connection headers"
+)
 _LEAVE_S = 2
 """How long `leave` waits for running functions and unconfirmed spending, and then for the node."""
 
@@ -45,7 +48,8 @@ class Session:
         self._ping_timer: asyncio.TimerHandle | None = None
         self._deadline = self._loop.call_later(_ADMISSION_S, self._end, "unavailable", f"no answer within {_ADMISSION_S} s")
         """Ends the admission at first, and then the lease."""
-        self._send({"type": "admit", "token": token})
+        key = state.keys.current
+        self._send({"type": "admit", "token": token, "keys": [*(signed["key"] for signed in key.rotations), key.public_key]})
         self._connection = state.start(self._communicate())
 
     @property
@@ -82,7 +86,8 @@ class Session:
             socket = await _open_socket(self._url, self._state)
         except Exception as error:
             self._is_connecting = False
-            self._disconnect("unavailable", str(error) or type(error).__name__)
+            status = getattr(getattr(error, "response", None), "status_code", None)
+            self._disconnect("unavailable", _NO_UPGRADE if status == 426 else str(error) or type(error).__name__)
             return
         self._is_connecting = False
         reader, writer = self._state.start(self._read(socket)), self._state.start(self._write(socket))

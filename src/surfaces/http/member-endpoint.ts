@@ -3,7 +3,7 @@
  * token is checked, so it also works if the fleet runs in another process. It limits what a client can cost before it is admitted,
  * and what it can leave unread.
  */
-import type { IncomingMessage, Server } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
@@ -25,6 +25,9 @@ const [UNREAD_BYTES, UNREAD_MS, UNREAD_BYTES_MAX] = [2 ** 20, 5_000, 2 * LINE_BY
 /** How long a client has to read the error with which its connection ends. */
 const LINGER_MS = 2_000;
 const NEWLINE = 10;
+const NO_UPGRADE = 'this route needs a WebSocket upgrade: a proxy must pass on the Upgrade and Connection headers';
+/** A key, and those that were rotated to it. */
+const KEYS_MAX = 13;
 
 export class MemberEndpoint {
   readonly #home: string;
@@ -45,19 +48,32 @@ export class MemberEndpoint {
     this.#onError = onError;
   }
 
-  accepts({ url = '', headers }: IncomingMessage): boolean {
-    return withoutBasePath(url, this.#access.guard) === PATH && headers.upgrade?.toLowerCase() === 'websocket';
+  hasPath({ url = '' }: IncomingMessage): boolean {
+    return withoutBasePath(url, this.#access.guard) === PATH;
   }
 
-  allowsOrigin(request: IncomingMessage): boolean {
-    return this.accepts(request) && this.#access.origins.includes(request.headers.origin ?? '');
+  accepts(request: IncomingMessage): boolean {
+    return this.hasPath(request) && request.headers.upgrade?.toLowerCase() === 'websocket';
+  }
+
+  /** The headers for a page of an allowed origin, or null. */
+  cors(request: IncomingMessage): Record<string, string> | null {
+    const { origin = '' } = request.headers;
+    return this.hasPath(request) && this.#access.origins.includes(origin)
+      ? { 'access-control-allow-origin': origin, vary: 'origin' }
+      : null;
+  }
+
+  /** Answers a request without an upgrade. Clients take 426 to mean that only the upgrade was missing. */
+  refusePlain(request: IncomingMessage, response: ServerResponse): void {
+    const [status, error] = this.#refusal(request) ?? [426, NO_UPGRADE];
+    // There is no `Upgrade` header, because a proxy may copy it into an HTTP/2 response, which makes that invalid.
+    response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
   }
 
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? ''))
-      return refuseUpgrade(socket, 403, 'this server does not answer other machines in plain HTTP');
-    if (this.#isClosed || this.#sockets.size - this.#waiting.size >= CONNECTIONS_MAX)
-      return refuseUpgrade(socket, 503, 'this server takes no more members now');
+    const refusal = this.#refusal(request);
+    if (refusal !== null) return refuseUpgrade(socket, ...refusal);
     // Refusing the new connection instead would let clients without a token keep every member out.
     const [oldest] = this.#waiting;
     if (this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX) this.#displace(oldest!);
@@ -96,6 +112,13 @@ export class MemberEndpoint {
   close(): void {
     this.#isClosed = true;
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #refusal(request: IncomingMessage): readonly [status: number, error: string] | null {
+    if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? ''))
+      return [403, 'this server does not answer other machines in plain HTTP'];
+    const isFull = this.#sockets.size - this.#waiting.size >= CONNECTIONS_MAX;
+    return this.#isClosed || isFull ? [503, 'this server takes no more members now'] : null;
   }
 
   /** Frees the socket's place at once, because its `close` event comes later. */
@@ -164,6 +187,9 @@ class Relay {
     const line = parseJsonOrNull(data.toString());
     if (!isPlainObject(line) || line['type'] !== 'admit' || typeof line['token'] !== 'string')
       return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
+    const { keys = [] } = line;
+    if (!Array.isArray(keys) || keys.length > KEYS_MAX || !keys.every((key) => typeof key === 'string' && key !== ''))
+      return this.#refuse('invalid-line', `"keys" must be a list of at most ${KEYS_MAX} public keys`);
     const name = fleetOfMemberToken(line['token']);
     if (name === null) return this.#refuse('unauthenticated', 'the token is not a member token');
     const refuse = (): void => this.#refuse('unavailable', `the fleet ${name} is not running on this node`);
@@ -175,7 +201,7 @@ class Relay {
     }
     fleet.on('error', () => fleet.destroy()).once('close', () => (this.#state === 'admitted' ? this.#close() : refuse()));
     fleet.on('data', (chunk: Buffer) => this.#toClient(chunk)).on('drain', () => this.#client.resume());
-    fleet.write(`${JSON.stringify({ type: 'admit', token: line['token'] })}\n`);
+    fleet.write(`${JSON.stringify({ type: 'admit', token: line['token'], keys: line['keys'] })}\n`);
   }
 
   #toFleet(data: Buffer): void {

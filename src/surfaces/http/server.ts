@@ -62,14 +62,15 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     // Skip the check of the Host header for health probes from other machines, and for webhook callbacks. The host names by which
     // a metrics scraper, a kubelet or a tunnel reaches this machine cannot be known here.
     anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
-    cors: (request) => (members.allowsOrigin(request) ? {} : corsHeaders(request, access.origins, USER_TOKEN_ROUTES)),
+    cors: (request) => members.cors(request) ?? corsHeaders(request, access.origins, USER_TOKEN_ROUTES),
     upgrade: members,
     refuse,
     onError,
   };
-  const server: Server = createGuardedServer(guard, (request, response) =>
-    (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response),
-  );
+  const server: Server = createGuardedServer(guard, (request, response) => {
+    if (members.hasPath(request)) return members.refusePlain(request, response);
+    return (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response);
+  });
   server.prependListener('request', (request: IncomingMessage) => (request.url = withoutBasePath(request.url!, access.guard)));
   const listening = await listen(server, options.port, options.host);
   const stopDirectCalls = callHostsDirectly();

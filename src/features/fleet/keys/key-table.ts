@@ -1,7 +1,8 @@
 /** Stores the rows of a cluster's key registry in PostgreSQL, in the table `member_key`, which is created on first use. */
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
+import { KeyCopy } from './key-copy.ts';
 import type { KeyFile } from './key-file.ts';
-import { isRevocation, type KeyRow, type KeyRowStore } from './key-rows.ts';
+import { type EndedKey, isRevocation, type KeyRow, type KeyRowStore, type NameRow } from './key-rows.ts';
 
 const MIGRATIONS = [
   `CREATE TABLE skein.member_key (fleet text, id text, version bigint NOT NULL, value text NOT NULL, PRIMARY KEY (fleet, id));
@@ -19,31 +20,37 @@ const WRITE = `
 export class KeyTable implements KeyRowStore {
   readonly #database: Database;
   readonly #fleet: string;
-  readonly #copy: KeyFile | null;
-  /** The ids of the revocations in `#copy`. */
-  readonly #copied = new Set<string>();
+  readonly #copy: KeyCopy | null;
   #version = 0;
 
-  private constructor(database: Database, fleet: string, copy: KeyFile | null) {
+  private constructor(database: Database, fleet: string, copy: KeyCopy | null) {
     [this.#database, this.#fleet, this.#copy] = [database, fleet, copy];
   }
 
-  /** `copy` receives every revocation that is read. Those that it already has are put back, in case the database was restored. */
-  static async open(database: Database, fleet: string, copy: KeyFile): Promise<KeyTable> {
-    const revocations = await copy.read();
-    await KeyTable.merge(database, fleet, revocations);
-    const table = new KeyTable(database, fleet, copy);
-    for (const [id] of revocations) table.#copied.add(id);
-    return table;
+  /** `file` is the node's `KeyCopy`. What it already has is put back, in case the database was restored. */
+  static async open(database: Database, fleet: string, file: KeyFile): Promise<KeyTable> {
+    const copy = new KeyCopy(file);
+    await KeyTable.merge(database, fleet, await copy.load());
+    return new KeyTable(database, fleet, copy);
   }
 
-  /** Adds the rows that the table lacks. A revocation also replaces a row that is none. */
+  /** The unrevoked keys that a node has enrolled, each with its names. */
+  static async enrolledBy(database: Database, fleet: string, node: string): Promise<{ key: string; members: string[] }[]> {
+    await migrate(database, 'member-keys', MIGRATIONS);
+    const rows = new Map(await new KeyTable(database, fleet, null).read());
+    const names = [...rows].filter(([id, value]) => id.startsWith('name/') && (value as NameRow).enrolledBy === node);
+    return [...Map.groupBy(names, ([, value]) => (value as NameRow).key)]
+      .filter(([key]) => !rows.has(`key/${key}`))
+      .map(([key, named]) => ({ key, members: named.map(([id]) => id.slice('name/'.length)).toSorted() }));
+  }
+
+  /** Adds the rows that the table lacks. A revocation also replaces a row that is none, and a name's row an older one. */
   static async merge(database: Database, fleet: string, rows: readonly KeyRow[]): Promise<void> {
     await migrate(database, 'member-keys', MIGRATIONS);
     if (rows.length === 0) return;
     await new KeyTable(database, fleet, null).write((unread) => {
       const stored = new Map(unread);
-      return rows.filter(([id, value]) => !stored.has(id) || (isRevocation(value) && !isRevocation(stored.get(id))));
+      return rows.filter((row) => supersedes(row, stored));
     });
   }
 
@@ -51,26 +58,39 @@ export class KeyTable implements KeyRowStore {
     return this.#read(this.#database);
   }
 
-  write(decide: (unread: readonly KeyRow[]) => readonly KeyRow[]): Promise<void> {
-    return this.#database.transaction(async (transaction) => {
+  async write(decide: (unread: readonly KeyRow[]) => readonly KeyRow[]): Promise<void> {
+    const written = await this.#database.transaction(async (transaction) => {
       // The lock is held until the commit, so versions become visible in their order.
       await transaction.query(`SELECT pg_advisory_xact_lock(hashtext('member-keys'), hashtext($1))`, [this.#fleet]);
       const rows = decide(await this.#read(transaction));
-      if (rows.length === 0) return;
+      if (rows.length === 0) return rows;
       const values = rows.map(([, value]) => (value === null ? null : JSON.stringify(value)));
       await transaction.query(WRITE, [this.#fleet, rows.map(([id]) => id), values, this.#version]);
+      return rows;
     });
+    await this.#copy?.add(written);
   }
 
   async #read(from: Queryable): Promise<readonly KeyRow[]> {
     const query = 'SELECT id, version, value FROM skein.member_key WHERE fleet = $1 AND version > $2 ORDER BY version';
     const found = await from.query<Record<'id' | 'version' | 'value', string>>(query, [this.#fleet, this.#version]);
     const rows = found.map(({ id, value }): KeyRow => [id, JSON.parse(value) as KeyRow[1]]);
-    const revocations = rows.filter(([id, value]) => isRevocation(value) && !this.#copied.has(id));
-    // A full disk must not keep a revocation from taking effect. The copy is completed when the node next starts.
-    await this.#copy?.write(() => revocations).catch(() => {});
-    for (const [id] of revocations) this.#copied.add(id);
+    await this.#copy?.add(rows);
     this.#version = Number(found.at(-1)?.version ?? this.#version);
     return rows;
   }
+}
+
+function supersedes([id, value]: KeyRow, stored: ReadonlyMap<string, KeyRow[1]>): boolean {
+  const before = stored.get(id);
+  if (before === undefined) return true;
+  if (!id.startsWith('name/')) return isRevocation(value) && !isRevocation(before);
+  const row = value as NameRow;
+  // The nodes' clocks may differ by more than the time between an enrolment and a rotation.
+  const isRotated = (stored.get(`key/${row.key}`) as EndedKey | undefined)?.ended === 'rotated';
+  return !isRotated && row.enrolment !== undefined && changedAt(row) > changedAt(before as NameRow);
+}
+
+function changedAt({ since, enrolledAt = 0 }: NameRow): number {
+  return Math.max(since, enrolledAt);
 }

@@ -60,6 +60,11 @@ export class SigningKey {
     }
   }
 
+  /** The public keys that were rotated to this one, and its own. The fleet may know any of them. */
+  get publicKeys(): string[] {
+    return [...this.#record.rotations.map(({ key }) => key), this.publicKey];
+  }
+
   /** Whether the key is older than 30 days, and so should be rotated. */
   get isDue(): boolean {
     return Date.now() - this.#record.createdAt >= ROTATE_AFTER_MS;

@@ -10,7 +10,7 @@ import type { KeyRegistry } from '../keys/registry.ts';
 import type { MemberGrant, MemberTokenCheck } from '../users/token-types.ts';
 import type { JoinLine } from './member-lines.ts';
 
-/** How long a client without a valid token has for presenting an enrolled key. */
+/** How long a new connection may be without both a valid token and an enrolled key. */
 const PROOF_MS = 10_000;
 
 export interface Refusal {
@@ -33,10 +33,10 @@ export class Admission {
   readonly grant: MemberGrant;
   readonly #tokenHash: string;
   readonly #state: KeyState;
-  /** Until when a client that came without a valid token may stay without an enrolled key. */
-  #proveBy = 0;
+  readonly #proveBy = Date.now() + PROOF_MS;
   #tokenRefusal: Refusal | null = null;
-  #isEnrolled = false;
+  /** Null before the first join. */
+  #hasJoinedWithKey: boolean | null = null;
 
   private constructor(state: KeyState, grant: MemberGrant, tokenHash: string) {
     this.#state = state;
@@ -55,14 +55,7 @@ export class Admission {
     if (enrolment === undefined) return REFUSALS[grant];
     const admission = new Admission(registry.state, enrolment.grant, enrolment.tokenHash);
     admission.#tokenRefusal = REFUSALS[grant];
-    admission.#proveBy = Date.now() + PROOF_MS;
     return admission;
-  }
-
-  /** No lease lasts beyond this time. */
-  get endsAt(): number {
-    if (this.#isEnrolled) return grantEnd(this.grant);
-    return this.#tokenRefusal === null ? this.grant.expiresAt : Math.min(this.#proveBy, grantEnd(this.grant));
   }
 
   /** Takes note of a later check of the token. */
@@ -75,14 +68,20 @@ export class Admission {
     const { id, grantExpiresAt = Infinity } = this.grant;
     if (this.#state.revokedAt(id) !== null) return { code: 'unauthenticated', message: `the token is revoked: its id is ${id}` };
     if (Date.now() >= grantExpiresAt) return { code: 'token-expired', message: 'the token and its grant have expired' };
-    if (Date.now() < this.endsAt) return null;
-    return Date.now() >= grantEnd(this.grant) ? REFUSALS.expired : (this.#tokenRefusal ?? REFUSALS.expired);
+    if (Date.now() >= grantEnd(this.grant)) return REFUSALS.expired;
+    if (this.#hasJoinedWithKey === true) return null;
+    const refusal = this.#refuseToken();
+    if (refusal === null || this.#hasJoinedWithKey === false) return refusal;
+    // Clients retry after this code, as an enrolled one that was merely slow should.
+    return Date.now() < this.#proveBy
+      ? null
+      : { code: 'lease-ended', message: `no enrolled key has joined within ${PROOF_MS} ms` };
   }
 
   /** Returns what to store with the key, or why the members may not join. `key` is null if the client has presented none. */
   join(line: JoinLine, key: string | null): Enrolment | Refusal {
     const { grant } = this;
-    const refusal = this.#tokenRefusal ?? (Date.now() >= grant.expiresAt ? REFUSALS.expired : null);
+    const refusal = this.#refuseToken();
     if (refusal !== null) {
       const state = this.#state;
       const stranger = line.members.find(
@@ -93,9 +92,14 @@ export class Admission {
     }
     const excess = findExcess(line, grant);
     if (excess !== null) return { code: 'forbidden', message: `the token does not allow ${excess}` };
-    this.#isEnrolled = key !== null;
+    this.#hasJoinedWithKey = key !== null;
     const { actions = [], offers = [], labels = {} } = line;
     return { grant, tokenHash: this.#tokenHash, actions, offers, labels: grant.labels ?? labels };
+  }
+
+  /** Why the token enrols no more keys, or null. */
+  #refuseToken(): Refusal | null {
+    return this.#tokenRefusal ?? (Date.now() >= this.grant.expiresAt ? REFUSALS.expired : null);
   }
 }
 

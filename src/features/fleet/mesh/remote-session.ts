@@ -5,6 +5,7 @@
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { errorMessage, InvalidDataError } from '../../../core/kernel/index.ts';
 import { oneWayDelays, type RemotePath } from '../../mesh/core/index.ts';
+import { grantEnd } from '../keys/enrolments.ts';
 import type { Enrolment } from '../keys/key-rows.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 import { Alarm } from './alarm.ts';
@@ -164,8 +165,8 @@ export class RemoteSession implements NameHolder {
 
   /** The client counts its lease from when it sent the ping, so it stops before the node drops it. */
   #ping(line: PingLine, grant: MemberGrant): void {
-    const remainingMs = this.#admission!.endsAt - Date.now();
-    if (remainingMs <= 0) return this.#expire();
+    const remainingMs = grantEnd(grant) - Date.now();
+    if (this.#refuse(this.#admission!.refusal())) return;
     if (this.#names.size > 0) this.#hadMembersAt = performance.now();
     if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
       return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);

@@ -11,6 +11,7 @@ import { CommitLog } from './commit-log.ts';
 import { Session } from './session.ts';
 import { PendingSpend } from './pending-spend.ts';
 import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
+import { UpgradeProbe } from './upgrade-probe.ts';
 import type { MemberState } from './work.ts';
 
 const PATH = '/api/v1/members/connect';
@@ -78,6 +79,7 @@ class RemoteMember implements ConnectedMember {
   /** Includes disconnected sessions that still have work under their lease. */
   readonly #sessions = new Set<Session>();
   readonly #firstJoin = Promise.withResolvers<void>();
+  readonly #probe = new UpgradeProbe();
   #hasJoined = false;
   #hasLeft = false;
   #lastError: Error | null = null;
@@ -177,7 +179,8 @@ class RemoteMember implements ConnectedMember {
     const session = new Session(url, token, this.#state, onJoined);
     this.#sessions.add(session);
     void session.finished.then(() => this.#sessions.delete(session));
-    return session.disconnected;
+    const error = await session.disconnected;
+    return (await this.#probe.explain(url, session.wasRefused)) ?? error;
   }
 }
 

@@ -15,9 +15,12 @@ const PINGS_PER_LEASE = 5;
 const MESSAGE_CHARS = 2 ** 20;
 /** How long `leave` waits for running functions, unconfirmed spending and the node. */
 const LEAVE_MS = 2_000;
+const NOT_OPENED = 'it cannot be reached, its certificate is not trusted, or it refuses this origin or WebSockets';
 
 export class Session {
   isJoined = false;
+  /** Whether the WebSocket has failed without opening. */
+  wasRefused = false;
   readonly #disconnected = Promise.withResolvers<SkeinError>();
   readonly #finished = Promise.withResolvers<void>();
   readonly #socketClosed = Promise.withResolvers<void>();
@@ -56,14 +59,15 @@ export class Session {
     this.#work = new Work(state, this.#lease, (line) => this.#signer.send(line));
     const socket = (this.#socket = new WebSocket(url));
     this.#deadline = setTimeout(() => this.#end('unavailable', `no answer within ${ADMISSION_MS} ms`), ADMISSION_MS);
-    let problem = 'it cannot be reached, its certificate is not trusted, or it refuses this origin';
+    let hasOpened = false;
     const onClosed = (): void => {
       this.#socketClosed.resolve();
-      this.#disconnect('unavailable', problem);
+      if (this.#isOpen) this.wasRefused = !hasOpened;
+      this.#disconnect('unavailable', hasOpened ? 'the connection was closed' : NOT_OPENED);
     };
     socket.addEventListener('open', () => {
-      problem = 'the connection was closed';
-      this.#send({ type: 'admit', token });
+      hasOpened = true;
+      this.#send({ type: 'admit', token, keys: state.key.current.publicKeys });
     });
     socket.addEventListener('message', ({ data }) => this.#read(String(data)));
     socket.addEventListener('error', onClosed);

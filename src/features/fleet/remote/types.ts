@@ -29,7 +29,10 @@ export interface ConnectMemberOptions<
 > {
   /** The address of a node's HTTP server, or of several to try in turn. `http:` and `ws:` work only for this machine. */
   readonly url: string | readonly string[];
-  /** A token from `createMemberToken`, or a function that is asked for one before each connection. */
+  /**
+   * A token from `createMemberToken`, or a function that is asked for one before each connection. Once it has enrolled the key, it
+   * need not be valid any more.
+   */
   readonly token: string | (() => string | Promise<string>);
   /** The names of the members, which the token must allow. A newer connection with one of them and the same key replaces this one. */
   readonly members: readonly string[];

@@ -5,6 +5,7 @@
 import { rotateKeys } from '../../../features/fleet/cluster/security/keyring.ts';
 import { createToken, listMembers, revokeNode, unlockFleet } from '../../../features/fleet/cluster/security/members.ts';
 import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
+import { KeyTable } from '../../../features/fleet/keys/key-table.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -75,11 +76,17 @@ async function token({ database, fleet }: ClusterLink, seconds: number): Promise
 
 async function revoke({ database, fleet }: ClusterLink, node: string): Promise<Report> {
   await revokeNode(database, fleet.name, node);
+  const enrolledKeys = await KeyTable.enrolledBy(database, fleet.name, node);
+  const enrolled = [
+    'It enrolled these member keys, which stay admitted. Revoke any that you do not know with skein mesh revoke NAME:',
+    ...enrolledKeys.map(({ key, members }) => clean(`  ${key}  ${members.join(', ')}`)),
+  ];
   return [
-    { node, locked: true },
+    { node, locked: true, enrolledKeys },
     [
       `Revoked ${node}. It loses its partitions within ${fleet.leaseMs / 1000} s. The fleet is locked, and unused tokens are void.`,
       'If the machine is not trusted, also withdraw its access to PostgreSQL, NATS and the master key.',
+      ...(enrolledKeys.length === 0 ? [] : enrolled),
     ],
   ];
 }

@@ -17,6 +17,7 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
     contracts: contracts.length === 0 ? undefined : contracts,
     labels: labels.length === 0 ? undefined : Object.fromEntries(labels),
     ttlMs: flags.number('ttl') ?? undefined,
+    grantMs: flags.number('grant') ?? undefined,
     leaseMs: flags.number('lease') ?? undefined,
   };
   return withFleet('mesh', flags, surface, async (connection, json) => {
@@ -24,6 +25,9 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
     emit(surface, json, { schema: 'skein.mesh-token.v1', fleet: connection.fleet.name, ...created }, () => [
       created.token,
       `expires at ${new Date(created.expiresAt).toISOString()}`,
+      ...(created.grantExpiresAt === undefined
+        ? []
+        : [`the keys that it enrols are admitted until ${new Date(created.grantExpiresAt).toISOString()}`]),
       `to revoke it: skein mesh revoke ${created.id}`,
     ]);
     return 0;

@@ -1,0 +1,140 @@
+// A token enrols a key, and the key then admits itself.
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
+import { KeyChange, KeyState } from '../../../../src/features/fleet/keys/key-state.ts';
+import { SigningKey } from '../../../../src/features/fleet/keys/signing-key.ts';
+import { fleet } from '../../../../src/index.ts';
+import { startApi } from '../../../surfaces/http/fixture.ts';
+import { newHome, opened } from '../running-fleets.ts';
+import { command, idle, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
+import { LONG_LEASE, rawClient, remote } from './remote-members.ts';
+
+const edge = fleet({ name: 'edge', agents: [idle] });
+const HOUR = 3_600_000;
+
+async function start(scope = {}) {
+  const api = await startApi({ fleets: [edge] });
+  onTestFinished(() => api.close());
+  const [app] = api.fleets;
+  const create = async (more) =>
+    (await api.post('/fleets/edge/members/tokens', { members: ['kiosk-*'], contracts: ['switch'], ...LONG_LEASE, ...more })).body;
+  await app.mesh.members();
+  const created = await create(scope);
+  const key = join(newHome(), 'kiosk.key');
+  const kiosk = (more = {}) =>
+    remote({ url: api.origin, token: created.token, members: ['kiosk-7'], key, actions: [Switch], commit() {}, ...more });
+  const directory = partitionDirectory(api.home, 'edge', 0);
+  const replaceSecret = () => rmSync(join(directory, 'user-tokens.key'));
+  return { api, app, create, key, kiosk, directory, replaceSecret, ...created };
+}
+
+const otherKey = () => ({ key: join(newHome(), 'other.key') });
+const refusal = (joining) =>
+  joining.then(
+    () => 'joined',
+    ({ code }) => code,
+  );
+
+test('an expired token enrols nothing, and its keys keep their names and contracts until they are revoked', async () => {
+  const { api, app, key, kiosk, token, expiresAt } = await start({ ttlMs: 4000, grantMs: HOUR });
+  const { joined, errors } = await kiosk();
+  await sleep(expiresAt + 100 - Date.now());
+  expect(await refusal(kiosk(otherKey()))).toBe('token-expired');
+  expect(await refusal(kiosk({ members: ['kiosk-7', 'kiosk-8'] }))).toBe('token-expired');
+  expect(await refusal(kiosk({ offers: [Vote], answer: () => 'yes' }))).toBe('forbidden');
+  const keyless = await rawClient(api.origin);
+  await keyless.admit(token);
+  keyless.send({ type: 'join', members: ['kiosk-9'] });
+  expect((await keyless.next('error')).message).toBe('the token has expired, and has not enrolled this key as kiosk-9');
+  expect((await app.mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
+  expect(errors).toEqual([]);
+
+  await joined.leave();
+  await (await SigningKey.open(key)).rotate();
+  await kiosk();
+  await app.mesh.revoke(['kiosk-7']);
+  expect(await refusal(kiosk())).toBe('key-revoked');
+  expect(await refusal(kiosk({ ...otherKey(), members: ['kiosk-8'] }))).toBe('token-expired');
+});
+
+test.each([{ ttlMs: 3000 }, { grantMs: 3000 }])('the grant of %o ends, and a new token renews it', async (scope) => {
+  const { kiosk, create, replaceSecret, expiresAt } = await start(scope);
+  const { joined } = await kiosk();
+  replaceSecret();
+  await expect.poll(() => !joined.isConnected && Date.now() > expiresAt, PATIENT).toBe(true);
+  await joined.leave();
+  expect(await refusal(kiosk())).toBe('token-expired');
+  await (await kiosk({ token: (await create()).token })).joined.leave();
+  expect(await refusal(kiosk())).toBe('joined');
+});
+
+test.each(['id', 'token'])('a token that no longer decrypts is revoked by its %s, which ends its grants', async (field) => {
+  const started = await start();
+  const { app, kiosk, create, replaceSecret } = started;
+  const { token: unused } = await create();
+  await (await kiosk()).joined.leave();
+  replaceSecret();
+  const { errors } = await kiosk({ token: unused });
+  await expect(app.mesh.revoke([unused])).rejects.toThrow('has enrolled no key');
+  await app.mesh.revoke([started[field]]);
+  await expect.poll(() => errors, PATIENT).toContain('unauthenticated');
+  await expect(kiosk()).rejects.toThrow('the token is revoked');
+});
+
+test('a key that was registered without a grant gets one when it joins, and keeps it through a restore elsewhere', async () => {
+  const { api, app, kiosk, directory } = await start();
+  const { joined } = await kiosk();
+  await joined.leave();
+  await app.close();
+  const file = join(directory, 'member-keys.jsonl');
+  writeFileSync(file, `${JSON.stringify([['name/kiosk-7', { key: joined.publicKey, since: 1, issuedAt: 1 }]])}\n`);
+  await opened(edge, { home: api.home });
+  await (await kiosk()).joined.leave();
+  expect(readFileSync(file, 'utf8')).not.toContain('skein_member');
+  const backup = join(newHome(), 'edge.backup');
+  const home = join(newHome(), 'restored');
+  expect((await command(api.home, 'backup', backup)).code).toBe(0);
+  expect((await command(home, 'restore', backup)).code).toBe(0);
+  const restored = await startApi({ fleets: [edge], home });
+  onTestFinished(() => restored.close());
+  await kiosk({ url: restored.origin });
+  expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
+});
+
+test('a grant is at least as long as its token', async () => {
+  const { app } = await start();
+  const { out } = await command(app.home, ...'mesh token kiosk-* --contract switch --ttl 1h --grant 365d'.split(' '));
+  const { expiresAt, grantExpiresAt } = JSON.parse(out);
+  expect(grantExpiresAt - expiresAt).toBe((365 * 24 - 1) * HOUR);
+  expect((await command(app.home, 'mesh', 'token', 'a', '--grant', '1h')).code).toBe(0);
+  await expect(app.createMemberToken({ members: ['a'], ttlMs: 2, grantMs: 1 })).rejects.toThrow('at least as long');
+  for (const grantMs of [0, '1d', Infinity])
+    await expect(app.createMemberToken({ members: ['a'], grantMs })).rejects.toThrow('grantMs');
+});
+
+test('the enrolled members are those with a stored, unrevoked key and a grant in force', () => {
+  const state = new KeyState();
+  const change = new KeyChange(state, 1);
+  const enrol = (name, id, expiresAt, isTemporary = false) => {
+    const enrolment = { grant: { id, expiresAt }, tokenHash: id, actions: [], offers: [], labels: {} };
+    change.register({ key: `key-${name}`, earlier: [], isTemporary }, [name], 0, new Map(), enrolment);
+  };
+  const groups = (now) => state.enrolled(now).map(({ names }) => [...names].join(''));
+  enrol('a', 'token:0', 5);
+  enrol('a', 'token:1', 10);
+  enrol('b', 'token:1', 10);
+  enrol('c', 'token:2', 20);
+  enrol('d', 'token:2', 20, true);
+  change.rotate({ key: 'next', earlier: ['key-b'], isTemporary: false });
+  change.pruneEnrolments();
+  expect(state.enrolments.rows.size).toBe(2);
+  expect([groups(1), groups(10)]).toEqual([['ab', 'c'], ['c']]);
+  const revocation = new KeyChange(state, 2);
+  revocation.revoke(['b', 'token:2']);
+  expect(groups(2)).toEqual(['a']);
+  revocation.undo();
+  expect(groups(2)).toEqual(['ab', 'c']);
+});
