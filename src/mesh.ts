@@ -28,7 +28,7 @@ export type {
   MeshTextMethods,
   MeshTextOptions,
 } from './features/fleet/mesh/verb-types.ts';
-export type { MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/members/types.ts';
+export type { CurrentValueInfo, MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/members/types.ts';
 export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
 export type {
   Gather,

@@ -104,6 +104,8 @@ export interface GatherResult<R = unknown> {
   readonly failures: readonly GatherFailure[];
   /** The names of the members that had not answered when the gather ended. Their calls were aborted. */
   readonly unanswered: readonly string[];
+  /** The selected enrolled members that were not connected, and so not invited. Only a fleet later than version 0.4.0 reports it. */
+  readonly away?: readonly string[];
   /** The number of extra calls that hedging made. */
   readonly hedges: number;
   /** The milliseconds from the first call to the end. */
@@ -125,6 +127,8 @@ export interface GatherRequest {
   readonly trace?: TraceContext;
   /** The options by which the mesh decides whether to admit the gather. Present only if the gather has a priority. */
   readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
+  /** The caller's selection, by which the fleet finds the members that are away. */
+  readonly scope?: Pick<GatherOptions, 'members' | 'labels'>;
   /** The time limit that applies if a person is invited, in milliseconds. */
   readonly personTimeoutMs?: number;
   /** `Contract.resultHash` of the contract with which the caller validates the answers. */
@@ -167,8 +171,8 @@ export interface GatherTarget {
   readonly onInvalid?: (() => void) | undefined;
 }
 
+/** The members that can be called, and the names of the enrolled ones that cannot. */
+export type GatherTargets = readonly GatherTarget[] & Pick<GatherResult, 'away'>;
+
 /** Finds the members that offer the request's contract, without calling them. `signal` is aborted when the gather ends. */
-export type GatherSource = (
-  request: GatherRequest,
-  signal: AbortSignal,
-) => readonly GatherTarget[] | Promise<readonly GatherTarget[]>;
+export type GatherSource = (request: GatherRequest, signal: AbortSignal) => GatherTargets | Promise<GatherTargets>;

@@ -18,10 +18,17 @@ export interface MemberSelector {
 
 /** The options of `FleetMesh.act`. */
 export interface ActOptions extends MemberSelector {
-  /** The target time, as a date or in milliseconds since the epoch. Default: as soon as the members are predicted to be ready. */
+  /** The target time, as a date or in milliseconds since the epoch. The members prepare at once. Default: as soon as they are predicted to be ready. */
   readonly at?: Date | number;
   /** The share of the invited members that must be prepared, above 0 and at most 1. Default: 1. */
   readonly quorum?: number;
+  /** Counts every selected enrolled member as invited, so that the action aborts if one is away or quarantined. Default: false. */
+  readonly requireAll?: boolean;
+  /**
+   * Keeps a committed action as the contract's current value. A selected member gets it whenever it joins, also if it had it before,
+   * so its `commit` must be idempotent. Default: false.
+   */
+  readonly keep?: boolean;
   /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
   readonly windowMs?: number;
   /**
@@ -75,6 +82,13 @@ export interface ActResult {
    * count as `unknown`, and are not listed in `members`.
    */
   readonly unreachable: readonly string[];
+  /**
+   * The selected enrolled members that were not connected, ordered by name. Absent for a `local` action in a cluster, and in a
+   * result from version 0.4.0.
+   */
+  readonly away?: readonly string[];
+  /** With `keep`, whether the action became the current value. */
+  readonly kept?: boolean;
   /** The outcome of each invited member, ordered by name. */
   readonly members: readonly MemberOutcome[];
 }
@@ -157,6 +171,10 @@ export interface CascadeResult {
   readonly phases: readonly CascadePhase[];
   /** The names of the selected members that took part in no phase, for example because a wave stopped early. */
   readonly skipped: readonly string[];
+  /** The selected enrolled members that took part in no phase, because they were not connected. Version 0.4.0 omits it. */
+  readonly away?: readonly string[];
+  /** With `keep`, whether the action became the current value. Its last phase does that, if all others reached their quorums. */
+  readonly kept?: boolean;
   /** Which budget kept the next phase from starting, if any did. */
   readonly overBudget?: string;
 }

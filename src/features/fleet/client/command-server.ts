@@ -163,6 +163,7 @@ export class CommandServer {
       case 'flag':
         return answerFlags(this.#definition.flags, this.#flags, request);
       case 'mesh':
+      case 'mesh-2':
       case 'gather':
       case 'assignment':
         return this.#mesh.answer(request);

@@ -13,6 +13,7 @@ import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
+import type { ValueStore } from '../mesh/current-values.ts';
 import { ledgerEntry, OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';
 import { packFrame, unpackFrame } from './mesh-frames.ts';
@@ -21,7 +22,7 @@ import type { RunningRoot } from './mesh-root.ts';
 import { MeshTables, type RootLease } from './mesh-tables.ts';
 import type { Node } from './node.ts';
 import type { Labels } from './options.ts';
-import { isLive } from './roster.ts';
+import { everyNodeSupports, isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
 // The least time for which a finished operation is kept, so that a repeat with the same idempotency key does not run again.
@@ -77,6 +78,20 @@ export class ClusterMeshLink implements MeshLink {
     return this.#node.hasLease;
   }
 
+  isUpgraded(): boolean {
+    return everyNodeSupports(this.#node.view, 'current-values');
+  }
+
+  values(): ValueStore {
+    return this.#started!.tables.values();
+  }
+
+  async announceValues(): Promise<void> {
+    const limits = { timeoutMs: this.#node.fleet.leaseMs, signal: this.#closed.signal };
+    const others = this.#sectors().filter(({ name }) => name !== this.node);
+    await Promise.allSettled(others.map(({ name }) => this.#node.ask({ node: name }, { verb: 'mesh-values' }, limits)));
+  }
+
   sendRoot(frame: Frame): void {
     if (this.#rootLease !== null) this.#post(this.#rootLease.session, { to: 'root', frame });
   }
@@ -122,6 +137,10 @@ export class ClusterMeshLink implements MeshLink {
     });
     node.onRenewed(() => void this.#elect().then(this.#record));
     node.serve({ 'mesh-sector': async () => (await node.renew(), await this.#elect(), { ok: true }) });
+    node.onRenewed(
+      () => void handlers.refreshValues().catch((error: unknown) => this.#report('reading the current values', error)),
+    );
+    node.serve({ 'mesh-values': async () => (await handlers.refreshValues(), { ok: true }) });
     await node.setSector(true);
     await this.#elect();
     // Tell the root that this node now runs a sector. Once the root has answered, its operations include this node's members. If
@@ -171,6 +190,7 @@ export class ClusterMeshLink implements MeshLink {
       term,
       tables,
       clock: this.#clock,
+      registry: this.#started!.handlers,
       hasLease: () => this.hasLease(),
       send: (name, frame) => {
         const sector = this.#sectors().find((one) => one.name === name);

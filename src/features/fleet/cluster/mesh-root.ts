@@ -7,6 +7,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';
+import type { MeshLink } from '../mesh/link.ts';
 import type { MeshTables } from './mesh-tables.ts';
 import { storeWithoutReasons } from '../mesh/stored-reasons.ts';
 
@@ -14,6 +15,7 @@ export interface RootOptions {
   readonly term: number;
   readonly tables: MeshTables;
   readonly clock: MeshClock;
+  readonly registry: Pick<Parameters<MeshLink['start']>[0], 'enrolled' | 'refreshEnrolled'>;
   hasLease(): boolean;
   send(node: string, frame: Frame): void;
   /** Called when the result of an operation has been stored. */
@@ -29,7 +31,8 @@ export class RunningRoot {
   constructor(options: RootOptions) {
     this.term = options.term;
     this.#options = options;
-    this.#driver = new Driver(new Root({ incarnation: randomUUID() }), options.clock, (effect) => this.#perform(effect));
+    const root = new Root({ incarnation: randomUUID(), enrolled: (selection) => options.registry.enrolled(selection) });
+    this.#driver = new Driver(root, options.clock, (effect) => this.#perform(effect));
   }
 
   /** Stays false once the node has lost its lease, even briefly, because another root may have run in the meantime. */
@@ -51,8 +54,11 @@ export class RunningRoot {
     if (!this.isRunning) return;
     if (effect.type === 'send') return this.#options.send(effect.node, effect.frame);
     const { id, records } = effect;
-    storeWithoutReasons(id, records, (kept) => this.#options.tables.store(id, kept, this.term)).then(
-      (stored) => {
+    const storing = storeWithoutReasons(id, records, (kept) => this.#options.tables.store(id, kept, this.term));
+    // An operation starts with a read, and must then know of every member that has enrolled.
+    const isRead = Object.keys(records).length === 0;
+    Promise.all([storing, isRead ? this.#options.registry.refreshEnrolled() : Promise.resolve()]).then(
+      ([stored]) => {
         this.handle({ type: 'stored', id, records: stored });
         if (records.result !== undefined) this.#options.onFinished();
       },

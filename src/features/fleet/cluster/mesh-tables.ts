@@ -4,6 +4,7 @@
  * - `mesh_operation`: coordinated actions and gathers, each stored in three parts: begin, decision and result. A *local*
  * operation is one that a single node runs without the root.
  * - `mesh_sector`: for each node, the members that it has quarantined, that is, excluded from operations.
+ * - `mesh_value`: the current values, and the proposals for them.
  *
  * A `session` is the id of one process lifetime of a node.
  */
@@ -12,6 +13,7 @@ import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { KeptAction, ValueStore } from '../mesh/current-values.ts';
 import { OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
@@ -33,6 +35,10 @@ const SECTOR_MIGRATIONS = [
   `CREATE TABLE skein.mesh_sector (
     fleet text, node text, session text NOT NULL, revision integer NOT NULL, record text NOT NULL, PRIMARY KEY (fleet, node)
   )`,
+];
+
+const VALUE_MIGRATIONS = [
+  'CREATE TABLE skein.mesh_value (fleet text, key text, record text NOT NULL, since float8, PRIMARY KEY (fleet, key))',
 ];
 
 /**
@@ -84,6 +90,7 @@ export class MeshTables {
   static async open(node: ClusterNode): Promise<MeshTables> {
     await migrate(node.database, 'mesh', MIGRATIONS);
     await migrate(node.database, 'mesh-sector', SECTOR_MIGRATIONS);
+    await migrate(node.database, 'mesh-value', VALUE_MIGRATIONS);
     return new MeshTables(node, await node.cipher());
   }
 
@@ -117,6 +124,23 @@ export class MeshTables {
     const [row] = await this.#database.query<Row>(WRITE, values);
     if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
     return this.#decodeRecords(row);
+  }
+
+  values(): ValueStore {
+    const write = async (sql: string, ...values: (string | number)[]): Promise<void> =>
+      void (await this.#database.query(sql, [this.#fleet, ...values]));
+    return {
+      list: () => this.#database.query('SELECT key, since FROM skein.mesh_value WHERE fleet = $1', [this.#fleet]),
+      read: async (key) => {
+        const query = 'SELECT record FROM skein.mesh_value WHERE fleet = $1 AND key = $2';
+        const [row] = await this.#database.query<{ record: string }>(query, [this.#fleet, key]);
+        return row === undefined ? null : ((await this.#decode(row.record)) as KeptAction);
+      },
+      add: (key, action) =>
+        write('INSERT INTO skein.mesh_value VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', key, this.#encode(action)),
+      settle: (key, since) => write('UPDATE skein.mesh_value SET since = $3 WHERE fleet = $1 AND key = $2', key, since),
+      remove: (key) => write('DELETE FROM skein.mesh_value WHERE fleet = $1 AND key = $2', key),
+    };
   }
 
   async loadSector(node: string): Promise<SectorRecord | null> {

@@ -3,13 +3,14 @@
  * It validates the arguments and turns calls into requests.
  */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, is } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
-import { ACT_RULES, CASCADE_RULES, someNames, type VerbTransport } from './requests.ts';
+import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';
+import type { CascadeListing, PhaseFields } from './cascade.ts';
 import type { ChoosingGather } from './gather-method.ts';
 import { aContractType } from './member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
@@ -40,19 +41,25 @@ export function meshFromTransport(
     payload: unknown,
     options: ActOptions = {},
     from?: string,
+    phase?: PhaseFields,
   ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
-    const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
+    checkCombination('act', options);
+    const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, keep, ...others } = options;
     const serialized = JSON.parse(
-      JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at }),
+      JSON.stringify({ ...others, ...(keep === true && { keep }), at: at instanceof Date ? at.getTime() : at }),
     ) as Partial<ActRequest>;
-    const request = { ...serialized, id, action, quorum, payload: acceptPayload(payload, action, contract) };
+    const request = { ...serialized, ...phase, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {
-      return (await unlessAborted(
-        send({ op: 'mesh', do: 'act', request, local, trace: activeTrace(), from }, signal),
-        signal,
-      )) as ActResult;
+      const asked = { do: 'act', request, local, trace: activeTrace(), from } as const;
+      const sending = send({ op: 'mesh-2', ...asked }, signal).catch((error: unknown) => {
+        const isEarlierRelease = error instanceof SkeinError && error.code === 'unsupported';
+        const needsThisRelease = request.requireAll === true || request.keep !== undefined || request.except !== undefined;
+        if (!isEarlierRelease || needsThisRelease) throw error;
+        return send({ op: 'mesh', ...asked }, signal);
+      });
+      return (await unlessAborted(sending, signal)) as ActResult;
     } catch (error) {
       if (signal?.aborted === true) await send({ op: 'mesh', do: 'cancel', id }, AbortSignal.timeout(CANCEL_MS)).catch(() => {});
       throw error;
@@ -60,11 +67,14 @@ export function meshFromTransport(
   };
   const cascade = async (type: string, payload: unknown, options: CascadeOptions = {}): Promise<CascadeResult> => {
     checkOptions<CascadeOptions>('cascade', options, CASCADE_RULES);
+    checkCombination('cascade', options);
     const { runCascade } = await import('./cascade.ts');
     return runCascade(type, options, {
       findExhausted,
-      act: (actOptions) => act(type, null, payload, actOptions),
-      members: () => send({ op: 'mesh', do: 'members', action: type }, options.signal) as Promise<readonly MeshMember[]>,
+      act: (actOptions, phase) => act(type, null, payload, actOptions, undefined, phase),
+      members: (outline) =>
+        send({ op: 'mesh', do: 'members', action: type, ...(outline && { outline }) }, options.signal) as Promise<CascadeListing>,
+      findAway: (scope) => findAway(send, { ...scope, action: type }, options.signal),
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
     });
   };
@@ -96,6 +106,11 @@ export function meshFromTransport(
     },
     members: () => send({ op: 'mesh', do: 'members' }) as Promise<readonly MeshMember[]>,
     status: () => send({ op: 'mesh', do: 'status' }) as Promise<MeshHealth>,
+    async clear(contract) {
+      checkArgument('clear', 'contract', contract, typeof contract === 'string' ? aContractType : anAction);
+      const type = typeof contract === 'string' ? contract : contract.type;
+      return (await send({ op: 'mesh-2', do: 'clear', type })) as readonly string[];
+    },
     async quarantine(members) {
       checkArgument('quarantine', 'members', members, someNames);
       return (await send({ op: 'mesh', do: 'quarantine', members })) as readonly string[];

@@ -7,12 +7,22 @@
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import type { ActRequest, MemberScope } from '../../mesh/core/index.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
+import { pickScope } from './requests.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';
 
+/** Every member, or an outline: the leads, and two other members of each sector, which stand for the rest. */
+export type CascadeListing = readonly MeshMember[] | { readonly outline: readonly MeshMember[] };
+
+/** The fields of a phase's request that are not options of `act`. */
+export type PhaseFields = Pick<ActRequest, 'scope' | 'except' | 'keep'>;
+
 interface CascadeMesh {
-  act(options: ActOptions): Promise<ActResult>;
-  members(): Promise<readonly MeshMember[]>;
+  act(options: ActOptions, fields: PhaseFields): Promise<ActResult>;
+  /** With a scope, the fleet may answer with an outline of it. */
+  members(outline?: MemberScope): Promise<CascadeListing>;
+  findAway(scope: MemberScope): Promise<Pick<CascadeResult, 'away'>>;
   hasBegun(id: string): Promise<boolean>;
   /**
    * Describes the calling handler's budget if it is exhausted, and otherwise returns null. Absent if the caller is not a handler;
@@ -70,13 +80,21 @@ export function phaseIds(key: string): string[] {
  * invited. Only the later phases choose among the current members.
  */
 export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
-  const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...commonOptions } = options;
+  const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, keep = false, ...commonOptions } = options;
   const ids = phaseIds(key);
-  const [begun, listing] = await Promise.all([Promise.all(ids.map((id) => mesh.hasBegun(id))), mesh.members()]);
+  const scope = pickScope(options);
+  // An outline shows neither the classes, nor the members that a breaker keeps out of an action with a priority.
+  const mayOutline = named === undefined && strategy !== 'priority-first' && options.priority === undefined;
+  const [begun, first] = await Promise.all([
+    Promise.all(ids.map(async (id) => options.idempotencyKey !== undefined && mesh.hasBegun(id))),
+    mesh.members(mayOutline ? scope : undefined),
+  ]);
   const lastBegun = begun.lastIndexOf(true);
   if (lastBegun >= PHASES[strategy].length)
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
-  const available = listing.filter(({ actions, state }) => state === 'up' && actions.includes(type));
+  // An outline cannot tell which members the stored phases have left.
+  const listing = lastBegun >= 0 && 'outline' in first ? await mesh.members() : first;
+  const available = availableIn(listing, type);
   let remaining = selectMembers(available, options);
   const present = new Set(named && remaining.flatMap(selectorNames));
   const absent = named?.find((name) => !present.has(name));
@@ -91,14 +109,23 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   )
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
-  // The members on nodes that an earlier phase could not reach. They may have committed, so no later phase invites them.
+  const isOutline = 'outline' in listing;
+  const listed = new Set<string>();
+  // The members on nodes that an earlier phase could not reach, and their sectors. They may have committed, so no later phase
+  // invites them.
   const uncertain = new Set<string>();
-  const overBudgetResult = (overBudget: string): CascadeResult => ({
-    completed: false,
-    phases,
-    skipped: remaining.map(({ name }) => name),
-    overBudget,
-  });
+  const finish = async (overBudget?: string): Promise<CascadeResult> => {
+    const left = isOutline && remaining.length > 0 ? selectMembers(availableIn(await mesh.members(), type), options) : [];
+    const skipped = [...new Set([...remaining, ...left].map(({ name }) => name))].filter((name) => !listed.has(name)).toSorted();
+    return {
+      completed: phases.length > 0 && skipped.length === 0 && phases.every(({ reached }) => reached),
+      phases,
+      skipped,
+      ...(phases.length === 0 ? await mesh.findAway(scope) : awayInPhases(phases)),
+      ...(keep && { kept: phases.at(-1)?.result.kept === true }),
+      ...(overBudget !== undefined && { overBudget }),
+    };
+  };
   // Once a phase has run, an exhausted budget is returned as a result. Rejecting would hide the phases that have committed.
   const unlessOverBudget = (error: unknown): null => {
     if (phases.length > 0 && error instanceof SkeinError && error.code === 'over-budget') return null;
@@ -110,29 +137,46 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     if (index <= lastBegun ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > lastBegun && phases.length > 0 ? await mesh.findExhausted?.() : null;
-    if (overBudget != null) return overBudgetResult(overBudget);
-    const quorum = commonOptions.quorum ?? phaseOptions.quorum;
+    if (overBudget != null) return finish(overBudget);
+    const quorum = options.requireAll === true ? 1 : (options.quorum ?? phaseOptions.quorum);
+    // The nodes themselves select the rest, so their names never travel.
+    const isRest = isOutline && pick === all;
+    const invited = new Set(members);
+    const isKept =
+      keep && phases.every(({ reached }) => reached) && (pick === all || remaining.every((member) => invited.has(member.name)));
+    // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
+    const selector = isRest ? {} : { members: members.length > 0 ? members : [key] };
+    const fields = { scope, ...(isRest && { except: [...listed, ...uncertain] }), ...(keep && { keep: isKept }) };
     // oxlint-disable-next-line no-await-in-loop -- one phase after the other
     const result = await mesh
-      .act({
-        ...phaseOptions,
-        ...commonOptions,
-        quorum,
-        // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
-        members: members.length > 0 ? members : [key],
-        idempotencyKey: ids[index]!,
-      })
+      .act({ ...phaseOptions, ...commonOptions, ...selector, quorum, idempotencyKey: ids[index]! }, fields)
       .catch(unlessOverBudget);
-    if (result === null) return overBudgetResult('the budget of the fleet is exhausted');
+    if (result === null) return finish('the budget of the fleet is exhausted');
     const reached = result.decision === 'commit' && result.counts.committed >= amountToCount(quorum, result.counts.invited);
     phases.push({ name, reached, result });
-    const listed = new Set(result.members.map((member) => member.name));
+    for (const member of result.members) listed.add(member.name);
     remaining = remaining.filter((member) => !listed.has(member.name));
     for (const member of remaining) if (result.unreachable.includes(member.node ?? 'local')) uncertain.add(member.name);
+    for (const node of result.unreachable) uncertain.add(`sector/${node}`);
+    // A member of the outline may have left. Only those that were out of reach are known to be skipped.
+    if (isRest) remaining = remaining.filter((member) => uncertain.has(member.name));
     if (!reached && strategy === 'wave') break;
   }
-  const skipped = remaining.map(({ name }) => name);
-  return { completed: phases.length > 0 && skipped.length === 0 && phases.every(({ reached }) => reached), phases, skipped };
+  return finish();
+}
+
+function availableIn(listing: CascadeListing, type: string): MeshMember[] {
+  return ('outline' in listing ? listing.outline : listing).filter(
+    ({ actions, state }) => state === 'up' && actions.includes(type),
+  );
+}
+
+/** The members that were away in some phase, and committed in none. */
+function awayInPhases(phases: readonly CascadePhase[]): Pick<CascadeResult, 'away'> {
+  if (phases.every(({ result }) => result.away === undefined)) return {};
+  const away = new Set(phases.flatMap(({ result }) => result.away ?? []));
+  for (const { result } of phases) for (const { name, outcome } of result.members) if (outcome === 'committed') away.delete(name);
+  return { away: [...away].toSorted() };
 }
 
 function selectMembers(members: readonly MeshMember[], { members: names, labels = {} }: MemberSelector): MeshMember[] {

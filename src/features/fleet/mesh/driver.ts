@@ -32,6 +32,11 @@ export class Driver<Input, Effect> {
     this.#alarm.set(-Infinity);
   }
 
+  /** Polls soon, because something that the machine reads through its options has changed. */
+  wake(): void {
+    if (!this.#isClosed) this.#alarm.set(-Infinity);
+  }
+
   poll(): void {
     if (this.#isClosed) return;
     const effects = this.#machine.poll(this.#clock());

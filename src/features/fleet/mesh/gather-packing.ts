@@ -31,7 +31,12 @@ export function packSession(opened: OpenedSession, packing: Packing | undefined)
     last = text;
   }
   const digest = sha256Hex(JSON.stringify(groups));
-  return { address: opened.address, digest, ...(digest !== packing.known && { groups }) };
+  return {
+    address: opened.address,
+    digest,
+    ...(opened.away && { away: opened.away }),
+    ...(digest !== packing.known && { groups }),
+  };
 }
 
 export function unpackMembers(groups: readonly MemberGroup[]): ListedMember[] {

@@ -3,7 +3,7 @@
  * then sends the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
+import type { GatherRequest, GatherTarget, GatherTargets } from '../../../platform/gather-types.ts';
 import { CLEANUP_MS, type Cleanups } from './cleanups.ts';
 import { toRuns, unpackMembers, unpackOutcomes } from './gather-packing.ts';
 import type {
@@ -33,7 +33,7 @@ export async function remoteTargets(
   node: string | null,
   ended: AbortSignal,
   cleanups: Cleanups,
-): Promise<GatherTarget[]> {
+): Promise<GatherTargets> {
   const [isLocal, listKey] = [node !== null, `${node} ${request.type}`];
   const known = knownLists.get(listKey);
   const packing = { known: known?.digest ?? null };
@@ -53,11 +53,12 @@ export async function remoteTargets(
   // An earlier release ignores the choice, and lists every member.
   if (!isLocal && request.choice !== undefined && members.some(({ rank }) => rank === undefined))
     throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
-  return members.map((member, index) => ({
+  const targets = members.map((member, index): GatherTarget => ({
     ...member,
     call: (signal) => session.call(index, signal),
     onInvalid: () => void session.invalid.push(index),
   }));
+  return Object.assign(targets, opened.away && { away: opened.away });
 }
 
 class RemoteSession {

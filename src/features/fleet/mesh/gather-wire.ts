@@ -39,7 +39,11 @@ export interface SessionAddress {
 }
 
 /** The answer to `open`. Null if no member offers the contract. */
-export type OpenedSession = { readonly address: SessionAddress; readonly members: readonly ListedMember[] } | null;
+export type OpenedSession = {
+  readonly address: SessionAddress;
+  readonly members: readonly ListedMember[];
+  readonly away?: readonly string[];
+} | null;
 
 export type ListedMember = Omit<GatherTarget, 'call'>;
 
@@ -47,6 +51,7 @@ export type ListedMember = Omit<GatherTarget, 'call'>;
 export interface PackedSession {
   readonly address: SessionAddress;
   readonly digest: string;
+  readonly away?: readonly string[];
   readonly groups?: readonly MemberGroup[];
 }
 

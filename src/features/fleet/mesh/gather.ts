@@ -10,7 +10,7 @@ import { setMaxListeners } from 'node:events';
 import { CancelledError, ClosedError, getField, SkeinError } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { GatherOptions, GatherRequest, GatherResult, GatherTarget } from '../../../platform/gather-types.ts';
+import type { GatherOptions, GatherRequest, GatherResult, GatherTarget, GatherTargets } from '../../../platform/gather-types.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { decodeError, type FleetAnswer } from '../client/wire.ts';
 import type { Answerers } from './answerers.ts';
@@ -25,6 +25,8 @@ import { gatheredContracts, type HandlerOperation } from './handler-methods.ts';
 import type { HandlerGatherOptions } from './types.ts';
 import { startGather } from '../../mesh/gather/engine.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
+import type { Enrolment } from './enrolment.ts';
+import { pickScope } from './requests.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 
 export interface FleetGathersOptions {
@@ -33,6 +35,7 @@ export interface FleetGathersOptions {
   /** The members that have joined through this process. */
   readonly joined: Answerers;
   readonly createVeto: ChoiceSource['createVeto'];
+  readonly findAway: Enrolment['findAway'];
   readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
   readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
@@ -107,7 +110,7 @@ export class FleetGathers {
     options: GatherOptions,
     onChosen: (target: GatherTarget) => Promise<void>,
   ): Promise<GatherResult> {
-    const source = async (admitted: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> => {
+    const source = async (admitted: GatherRequest, ended: AbortSignal): Promise<GatherTargets> => {
       const targets = await this.#targets(admitted, false, ended);
       ended.throwIfAborted();
       await onChosen(targets[0]!);
@@ -145,7 +148,8 @@ export class FleetGathers {
     const { GatherSession } = await import('./gather-session.ts');
     const targets = await this.#targets(request, isLocal, ended.signal);
     this.#closed.signal.throwIfAborted();
-    if (targets.length === 0) return null;
+    const { away } = targets;
+    if (targets.length + (away?.length ?? 0) === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
     const members = targets.map(({ name, node, labels, idempotent, isPerson, rank, refusal }) => ({
@@ -157,7 +161,7 @@ export class FleetGathers {
       rank,
       refusal,
     }));
-    return { address: { session, node: this.#options.cluster?.name ?? null }, members };
+    return { address: { session, node: this.#options.cluster?.name ?? null }, members, ...(away && { away }) };
   }
 
   /**
@@ -167,12 +171,7 @@ export class FleetGathers {
    *
    * If neither applies, the fleet's budget is checked first.
    */
-  async #targets(
-    original: GatherRequest,
-    isLocal: boolean,
-    ended: AbortSignal,
-    durable?: DurableGather,
-  ): Promise<GatherTarget[]> {
+  async #targets(original: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTargets> {
     const { agents, joined } = this.#options;
     const { type } = original;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
@@ -207,7 +206,17 @@ export class FleetGathers {
     ];
     // While the mesh is degraded, it admits only gathers that are important or small enough.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
-    return accounts.observeGather(request, targets, ended);
+    // A task is for any one member, and a broadcast finds the absent members of its gather and its action together.
+    if (choice !== undefined && (choice.isTask === true || choice.count === undefined))
+      return accounts.observeGather(request, targets, ended);
+    const capability = choice?.capability;
+    const selection = {
+      ...pickScope(choice ?? request.scope ?? {}),
+      offer: type,
+      ...(capability !== undefined && { capability }),
+    };
+    const away = await this.#options.findAway(selection, choice === undefined ? listed : undefined);
+    return Object.assign(accounts.observeGather(request, targets, ended), { away });
   }
 
   async #targetsOnOtherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

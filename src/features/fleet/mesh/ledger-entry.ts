@@ -12,6 +12,7 @@ export function ledgerEntry(id: string, part: keyof OperationRecords, { begin, d
   const entry = (fields: object): Json => copyJson({ operation: id, part, ...fields }, 'a ledger entry');
   if (part === 'begin') return entry({ action: begin!.action, digest: begin!.digest, sectors: begin!.sectors });
   if (part === 'decision') return entry({ decision: decision!.decision, at: decision!.at, reason: decision!.reason });
-  const { members, ...summary } = result!;
-  return entry({ ...summary, membersSha256: sha256Hex(canonicalJson(members)) });
+  const { members, away = [], ...summary } = result!;
+  const absence = away.length > 0 && { away: away.length, awaySha256: sha256Hex(canonicalJson(away)) };
+  return entry({ ...summary, ...absence, membersSha256: sha256Hex(canonicalJson(members)) });
 }

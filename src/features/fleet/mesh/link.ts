@@ -3,7 +3,8 @@
  * coordinates all sectors, and shared storage. An embedded fleet has no link.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { EnrolledSelection, Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { ValueStore } from './current-values.ts';
 
 export interface MeshLink {
   readonly node: string;
@@ -13,7 +14,18 @@ export interface MeshLink {
     onRestored(record: SectorRecord | null): void;
     onFrame(frame: Frame): void;
     onRootChanged(): void;
+    /** Called when the current values may have changed. */
+    refreshValues(): Promise<void>;
+    /** For the root. `refreshEnrolled` reads what the other nodes have enrolled. */
+    enrolled(selection: EnrolledSelection): readonly string[];
+    refreshEnrolled(): Promise<void>;
   }): Promise<void>;
+  /** False while the fleet has a node of version 0.4.0 or earlier. */
+  isUpgraded(): boolean;
+  /** Call it only from a handler, or after `start`. */
+  values(): ValueStore;
+  /** Waits until the other nodes have read the current values. One that does not answer reads them at its next lease renewal. */
+  announceValues(): Promise<void>;
   /** Sends a frame to the root. It may drop the frame, and never delivers it synchronously. */
   sendRoot(frame: Frame): void;
   /** Writes each given part of an operation unless it is already stored, and resolves with all stored parts. */

@@ -12,6 +12,7 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { InvalidDataError, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
+import type { Enrolment } from '../keys/key-rows.ts';
 import { SignedConnection } from '../keys/signed-connection.ts';
 import { SignatureError } from '../keys/verify.ts';
 import { truncateReason } from './action-runner.ts';
@@ -21,6 +22,7 @@ import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
 import { type AskLine, type ClientLine, type NodeLine, parseClientLine, reservedAmong, type SpendLine } from './member-lines.ts';
 import { MembershipQueue } from './membership-queue.ts';
+import type { Credentials } from './remote-admission.ts';
 import type { RemoteMembers } from './remote-members.ts';
 import { RemoteSession } from './remote-session.ts';
 import type { HostLink, Sector } from './sector.ts';
@@ -170,25 +172,26 @@ export class MemberConnection {
     const isFirst = this.#isFirstLine;
     this.#isFirstLine &&= line.type === 'spend' || line.type === 'answer';
     if (this.#remote !== null) return this.#remote.receive(line);
-    if (line.type === 'admit' && isFirst) return this.#admit(line.token);
+    if (line.type === 'admit' && isFirst) return this.#admit(line);
     if (line.type === 'hello' && isFirst) return this.#welcome(line.host);
     if (line.type !== 'join' || this.#frames !== null) return this.#apply(line);
     return this.#admitNames(line.members, (members) => void this.#apply({ ...line, members }));
   }
 
   /** Calls `join` with those of the names that the connection's key, or its lack of one, allows. */
-  #admitNames(names: readonly string[], join: (names: readonly string[]) => void): void | Promise<void> {
+  #admitNames(names: readonly string[], join: (names: readonly string[]) => void, enrolment?: Enrolment): void | Promise<void> {
     const proceed = (allowed: readonly string[]): void => (this.#isClosed || allowed.length === 0 ? undefined : join(allowed));
-    const admitted = this.#signing.admit(names, reservedAmong(names, this.#sector.agents));
+    const admitted = this.#signing.admit(names, reservedAmong(names, this.#sector.agents), enrolment);
     return admitted instanceof Promise ? admitted.then(proceed) : proceed(admitted);
   }
 
-  #admit(token: string): void {
-    this.#remote = new RemoteSession(token, this.#sector, this.#remoteMembers, {
+  #admit(credentials: Credentials): void {
+    this.#remote = new RemoteSession(credentials, this.#sector, this.#remoteMembers, {
       send: (line) => this.#send(line),
       apply: (line) => this.#apply(line),
       onAdmitted: ({ issuedAt }) => void (this.#signing.issuedAt = issuedAt),
-      admitNames: (names, join) => this.#admitNames(names, join),
+      key: () => this.#signing.key,
+      admitNames: (names, join, enrolment) => this.#admitNames(names, join, enrolment),
       end: (code, message) => this.#end(code, message),
     });
   }

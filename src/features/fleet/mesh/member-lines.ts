@@ -72,7 +72,7 @@ export type ClientLine =
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
   | SpendLine
-  | { readonly type: 'admit'; readonly token: string }
+  | { readonly type: 'admit'; readonly token: string; readonly keys?: Names }
   | PingLine
   | { readonly type: 'identify' }
   | KeyLine
@@ -171,7 +171,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   identify: {},
   key: { ...signed, rotations: is.anything, temporary: is.anything },
   signed: { ...signed, values: is.listOf(is.string) },
-  admit: { token: is.required(is.text) },
+  admit: { token: is.required(is.text), keys: is.listOf(is.text) },
   ping: {
     sent: is.required(is.number(-1e15, 1e15)),
     roundTripMs: is.number(0, 1e15),

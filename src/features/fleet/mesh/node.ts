@@ -31,7 +31,11 @@ import type { MeshAccounts } from './accounts.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './answerers.ts';
+import type { CascadeListing } from './cascade.ts';
+import { CatchUp } from './catch-up.ts';
+import { CurrentValues } from './current-values.ts';
 import { Driver } from './driver.ts';
+import { Enrolment } from './enrolment.ts';
 import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
@@ -39,6 +43,7 @@ import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMembers, RESULTS
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
+import { pickScope } from './requests.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
@@ -55,12 +60,14 @@ export interface MeshNodeOptions {
   readonly checkMemberToken: CheckMemberToken;
 }
 
-type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'summaries' | 'grouped' | 'claimedBy'>>;
+type SurveyMode = Partial<Omit<protocol.SurveyRequest, 'type' | 'query' | 'selection'>>;
 
 /** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
   readonly digest: string;
   isCancelled: boolean;
+  /** Receives the coordinator's answer. */
+  answer?: PromiseWithResolvers<ActResult>;
 }
 
 export class MeshNode implements Sector {
@@ -71,6 +78,9 @@ export class MeshNode implements Sector {
   readonly warn: Sector['warn'];
   readonly spending: MeshAccounts;
   readonly keys: SectorKeys;
+  readonly enrolment: Enrolment;
+  readonly #values: CurrentValues;
+  readonly #catchUp: CatchUp;
   readonly #options: MeshNodeOptions;
   readonly #coordinator: Coordinator;
   readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
@@ -106,7 +116,29 @@ export class MeshNode implements Sector {
       node: link?.node ?? 'local',
       hasRoot: link !== undefined,
       redactReason,
-      screen: (host, name) => this.keys.screen(this.#hosts.get(host)?.holder, name),
+      screen: (host, name) => {
+        this.#wakeCatchUp();
+        return this.keys.screen(this.#hosts.get(host)?.holder, name);
+      },
+      enrolled: (selection) => this.enrolment.select(selection),
+      holds: (type, members) => this.#catchUp.holds(type, members),
+    });
+    this.enrolment = new Enrolment(registry, link, this.#coordinator, (selection, mode) => this.#survey(selection, mode));
+    this.#values = new CurrentValues({
+      store: async () => (link === undefined && this.#log === null ? null : (await this.#store()).values()),
+      records: (id) => this.storeParts(id, {}),
+      isAbandoned: (id) => link === undefined && !this.isOpen(id),
+      now: this.clock,
+    });
+    this.#catchUp = new CatchUp({
+      values: this.#values,
+      coordinator: this.#coordinator,
+      guard: this.guard,
+      accounts: spending,
+      act: (request) => this.act(request, true),
+      onProgress: () => this.#driver.wake(),
+      now: this.clock,
+      warn,
     });
     this.#driver = new Driver(this.#coordinator, this.clock, (effect) => this.#perform(effect));
     this.keys = new SectorKeys(registry, {
@@ -132,7 +164,11 @@ export class MeshNode implements Sector {
       onRestored,
       onFrame: (frame) => this.#driver.handle({ type: 'root-frame', frame }),
       onRootChanged: () => this.#driver.handle({ type: 'root-changed' }),
+      refreshValues: () => this.#refreshValues(),
+      enrolled: (selection) => this.enrolment.select(selection),
+      refreshEnrolled: () => this.keys.registry.refresh(),
     });
+    await this.#refreshValues();
     for (const { plan, acting } of definition.agents) {
       const isPlaced = Object.entries(acting?.placement ?? {}).every(
         ([key, value]) => link === undefined || link.labels[key] === value,
@@ -183,14 +219,21 @@ export class MeshNode implements Sector {
     if (this.#closedError !== null) throw this.#closedError;
     const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, isCancelled: false };
     this.#acts.set(id, act);
-    const begin = async (): Promise<void> => {
-      await this.#store(); // open the store first, since that takes longer than the protocol allows for a write
-      const members = request.members === undefined ? {} : { members: await this.#expandAgentNames(request.members, local) };
-      this.#driver.handle({ type: 'act', request: { ...request, ...members }, local });
-      if (act.isCancelled) this.cancel(id);
-    };
-    begin().catch((error: unknown) => this.#endAct(id)?.reject(error));
+    this.#run(request, local, act).then(
+      (result) => this.#endAct(id)?.resolve(result),
+      (error: unknown) => this.#endAct(id)?.reject(error),
+    );
     return act.promise;
+  }
+
+  /** Deletes the current values of a contract, and resolves with the ids of their actions. */
+  async clear(type: string): Promise<string[]> {
+    const ids = await this.#values.clear(type, async ({ id, key }) => {
+      if (!(await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`)))
+        throw new StorageError(`the current value of ${type} was not cleared, because the ledger is unavailable`);
+    });
+    await this.#shareValues();
+    return ids;
   }
 
   isOpen(id: string): boolean {
@@ -237,6 +280,14 @@ export class MeshNode implements Sector {
     return [...handling, ...others].map(withKey).toSorted(byName);
   }
 
+  /** Lists only the members by which a cascade plans its phases, or all if a node could not select a phase's members itself. */
+  async outline(action: string, labels: protocol.MemberScope['labels'] = {}): Promise<CascadeListing> {
+    const { link } = this.#options;
+    if (link?.isUpgraded() === false) return this.members(action);
+    const { members } = await this.#survey({ action, labels }, { outline: true });
+    return { outline: members.flatMap((info) => publicMembers(info, link !== undefined)).toSorted(byName) };
+  }
+
   /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
   async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
     const selection = names === undefined ? {} : { members: await this.#expandAgentNames(names, false) };
@@ -255,7 +306,7 @@ export class MeshNode implements Sector {
     return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
-  /** `summaries` adds the health of each cluster. */
+  /** `summaries` adds the health of each cluster, the members that are away and the current values. */
   async status(summaries = true): Promise<protocol.MeshHealth> {
     const { members, sectors: reported = [] } = await this.#survey({}, { health: true, summaries });
     // A quarantine in the key registry belongs to no sector, so the members that are not connected are listed under this one.
@@ -269,7 +320,8 @@ export class MeshNode implements Sector {
     const conflicts = members
       .flatMap(({ conflict }) => conflict ?? [])
       .toSorted((a, b) => b.priority - a.priority || a.at - b.at);
-    return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts };
+    const details = summaries && { away: await this.enrolment.findAway({}), current: this.#values.describe() };
+    return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts, ...details };
   }
 
   /**
@@ -307,8 +359,9 @@ export class MeshNode implements Sector {
     },
   };
 
-  /** Resolves when the operations that were started here have ended. */
+  /** Starts no more deliveries, and resolves when the operations that were started here have ended. */
   async idle(): Promise<void> {
+    this.#catchUp.stop();
     await Promise.allSettled([...this.#acts.values()].map(({ promise }) => promise));
   }
 
@@ -318,6 +371,7 @@ export class MeshNode implements Sector {
    */
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+    this.#catchUp.stop();
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
     if (this.#coordinator.hasRootLink()) {
       // Tell the root that this node stops on purpose, so that its members do not count as lost.
@@ -342,6 +396,45 @@ export class MeshNode implements Sector {
     return (this.#veto = { id: task.id, of: this.guard.createVeto(task) }).of;
   }
 
+  async #run(given: protocol.ActRequest, local: boolean, act: OpenAct): Promise<ActResult> {
+    const { link } = this.#options;
+    const { scope = pickScope(given), ...request } = given;
+    const { id, action, members, keep = false } = request;
+    await this.#store(); // open the store first, since that takes longer than the protocol allows for a write
+    const expanded = members === undefined ? request : { ...request, members: await this.#expandAgentNames(members, local) };
+    const conduct = (final: protocol.ActRequest): Promise<ActResult> => {
+      act.answer = Promise.withResolvers();
+      this.#driver.handle({ type: 'act', request: final, local });
+      if (act.isCancelled) this.cancel(id);
+      return act.answer.promise;
+    };
+    // A member that is away belongs to no node.
+    if (request.isDelivery === true || (local && link !== undefined)) return conduct(expanded);
+    if (link?.isUpgraded() === false) return this.enrolment.actAmongEarlierNodes(expanded, scope, conduct);
+    if (keep && (await this.storeParts(id, {})).begin === undefined) await this.#values.propose(request, scope);
+    const result = await conduct({ ...expanded, scope });
+    // The outcome is stored, so a later reading settles the value if this one fails.
+    if (keep) await this.#shareValues().catch(() => this.#catchUp.wake());
+    else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action))
+      this.warn(`the action ${id} was not kept, so a member that joins gets an older value of ${action}: set keep`);
+    return result;
+  }
+
+  async #refreshValues(): Promise<void> {
+    await this.#values.refresh();
+    this.#wakeCatchUp();
+    this.#driver.wake();
+  }
+
+  async #shareValues(): Promise<void> {
+    await this.#refreshValues();
+    await this.#options.link?.announceValues();
+  }
+
+  #wakeCatchUp(): void {
+    if (this.#values.byType.size > 0 || this.#values.hasProposals) this.#catchUp.wake();
+  }
+
   #perform(effect: protocol.CoordinatorEffect): void {
     switch (effect.type) {
       case 'send-host':
@@ -354,10 +447,10 @@ export class MeshNode implements Sector {
       case 'result': {
         const result = publicResult(effect.result, this.#options.link !== undefined);
         countResult(this.#options.telemetry, result);
-        return this.#endAct(result.id)?.resolve(result);
+        return this.#acts.get(result.id)?.answer?.resolve(result);
       }
       case 'failed':
-        return this.#endAct(effect.id)?.reject(failureToError(effect.failure, effect.message));
+        return this.#acts.get(effect.id)?.answer?.reject(failureToError(effect.failure, effect.message));
       case 'members':
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
@@ -367,6 +460,7 @@ export class MeshNode implements Sector {
         if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
+        this.#wakeCatchUp();
         return this.spending.attest({
           id: effect.id,
           type: effect.action,

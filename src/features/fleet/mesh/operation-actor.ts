@@ -14,6 +14,8 @@ export const PART_TABLE = 'part';
  * this record is overwritten and is never evicted.
  */
 export const SECTOR_KEY = 'sector';
+/** Starts the keys in `PART_TABLE` of the current values. They are overwritten or deleted, and never evicted. */
+export const VALUE_PREFIX = 'current/';
 const INDEX_TABLE = 'index';
 const OPERATIONS_MAX = 10_000; // bounded, because every operation has an index record that is loaded when the store opens
 
@@ -52,6 +54,7 @@ export class OperationActor implements Actor {
   handle(input: ActorInput, _context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { id, part, record, entry } = input.envelope.data as PartWrite;
+    if (part === VALUE_PREFIX) return out.put(PART_TABLE, VALUE_PREFIX + id, record as Json);
     if (part === SECTOR_KEY) {
       out.put(PART_TABLE, SECTOR_KEY, record as Json);
       out.audit({ kind: 'decision', body: entry as Json });

@@ -13,13 +13,17 @@ import { loadPayload, storePayload } from '../../flow/payloads.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
+import { type KeptAction, VALUES_MAX, type ValueStore } from './current-values.ts';
 import { ledgerEntry, OPERATION_PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
-import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart } from './operation-actor.ts';
+import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart, VALUE_PREFIX } from './operation-actor.ts';
 
 const SECTOR_DESCRIPTION = "the mesh's quarantines";
+const VALUE_DESCRIPTION = 'a current value of the mesh';
 
-export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector'> {
+type ValueRow = { readonly since: number | null; readonly action: Json };
+
+export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector' | 'values'> {
   loadSector(): Promise<SectorRecord | null>;
   close(): Promise<void>;
 }
@@ -34,7 +38,31 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   // This host starts no effects, so it needs no policy.
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...retentionOption });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
+  const readRow = async (key: string): Promise<ValueRow | undefined> =>
+    (await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: [VALUE_PREFIX + key] }))[0]?.value as ValueRow | undefined;
+  const writeRow = async (id: string, record: ValueRow | null): Promise<void> =>
+    void (await host.say(StorePart, { id, part: VALUE_PREFIX, record, entry: null }, { priority: 0 }));
+  const values: ValueStore = {
+    async list() {
+      const rows = await host.read(OPERATION_ACTOR, { table: PART_TABLE, prefix: VALUE_PREFIX, limit: VALUES_MAX });
+      return rows.map(({ key, value }) => ({ key: key.slice(VALUE_PREFIX.length), since: (value as ValueRow).since }));
+    },
+    async read(key) {
+      const row = await readRow(key);
+      return row === undefined
+        ? null
+        : (JSON.parse((await loadPayload(blobs, row.action, VALUE_DESCRIPTION)) as string) as KeptAction);
+    },
+    add: async (key, action) =>
+      writeRow(key, { since: null, action: await storePayload(blobs, JSON.stringify(action), VALUE_DESCRIPTION) }),
+    async settle(key, since) {
+      const row = await readRow(key);
+      if (row !== undefined) await writeRow(key, { ...row, since });
+    },
+    remove: (key) => writeRow(key, null),
+  };
   return {
+    values: () => values,
     /**
      * Writes each given part (begin, decision, result) unless it is already stored, and returns all stored parts. `host.say`
      * sends a message to the actor.

@@ -1,15 +1,25 @@
 /** The requests to a fleet's mesh service, and the rules for their options. */
-import { is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import {
+  InvalidOptionError,
+  is,
+  type OptionRule,
+  type OptionRules,
+  SkeinError,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { ActRequest } from '../../mesh/core/index.ts';
+import type { ActRequest, EnrolledSelection, MemberScope } from '../../mesh/core/index.ts';
 import type { DelegateRequest } from './delegation-wire.ts';
 import type { ChoosingGather } from './gather-method.ts';
 import { anyLabels } from './member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions } from './types.ts';
 
-/** A request to the mesh service. Each is safe to repeat. */
-export type MeshRequest = { readonly op: 'mesh' } & (
+/**
+ * A request to the mesh service. Each is safe to repeat. Version 0.4.0 ignores the fields that it does not know, so a request that
+ * depends on one has the `op` `mesh-2`, which that version refuses.
+ */
+export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | {
       readonly do: 'act';
       readonly request: ActRequest;
@@ -20,7 +30,9 @@ export type MeshRequest = { readonly op: 'mesh' } & (
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   // `action` asks only for what a cascade of that action needs. An earlier release ignores it.
-  | { readonly do: 'members'; readonly action?: string }
+  | { readonly do: 'members'; readonly action?: string; readonly outline?: MemberScope }
+  | { readonly do: 'away'; readonly selection: EnrolledSelection }
+  | { readonly do: 'clear'; readonly type: string }
   | { readonly do: 'status' }
   | { readonly do: 'quarantine'; readonly members: readonly string[] }
   | { readonly do: 'revoke'; readonly targets: readonly string[] }
@@ -47,6 +59,8 @@ export const ACT_RULES: OptionRules<ActOptions> = {
   timeoutMs: is.number(1, TIMER_MS_MAX),
   marginMs: is.number(0, TIMER_MS_MAX),
   local: is.boolean,
+  requireAll: is.boolean,
+  keep: is.boolean,
   priority: is.integer(0, 3),
   approvedBy: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
   outcomes: is.oneOf('all', 'exceptions'),
@@ -59,3 +73,35 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
   strategy: is.oneOf('wave', 'parallel', 'priority-first'),
   idempotencyKey: is.matching(/^[^\p{C}]{1,190}$/u, '1 to 190 printable characters'),
 };
+
+/** Refuses the options that contradict `requireAll` or `keep`. */
+export function checkCombination(method: string, { requireAll, keep, quorum = 1, local, members }: ActOptions): void {
+  if (requireAll === true && quorum < 1) throw new InvalidOptionError(`${method}: requireAll contradicts a quorum of ${quorum}`);
+  if (requireAll !== true && keep !== true) return;
+  const place = local === true ? 'one node (local)' : members?.find((name) => /^(?:sector|cluster)\//.test(name));
+  if (place !== undefined)
+    throw new InvalidOptionError(
+      `${method}: ${keep === true ? 'keep' : 'requireAll'} cannot be limited to ${place}, because a member may return anywhere: select by names or labels`,
+    );
+}
+
+/** Asks the fleet for a result's field `away`, which version 0.4.0 cannot give. */
+export async function findAway(
+  send: VerbTransport['send'],
+  selection: EnrolledSelection,
+  signal: AbortSignal | undefined,
+): Promise<Pick<ActResult, 'away'>> {
+  try {
+    return { away: (await send({ op: 'mesh-2', do: 'away', selection }, signal)) as readonly string[] };
+  } catch (error) {
+    if (error instanceof SkeinError && error.code === 'unsupported') return {};
+    throw error;
+  }
+}
+
+export function pickScope({
+  members,
+  labels,
+}: { readonly [Key in keyof MemberScope]?: MemberScope[Key] | undefined }): MemberScope {
+  return { ...(members && { members }), ...(labels && { labels }) };
+}

@@ -25,7 +25,7 @@ import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './socket.ts';
-import type { FleetMesh } from './types.ts';
+import type { ActOptions, FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
 import type { ServedTokens } from '../users/methods.ts';
@@ -69,6 +69,13 @@ export class MeshService implements HandlerMesh {
       accounts: () => this.#openAccounts(),
       createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
       health: async () => (await this.#ensureStarted()).status(false),
+      findAway: async (selection, listed) => {
+        // A fleet that has enrolled nobody need not start its mesh.
+        const registry = await this.#openRegistry();
+        if (this.#node === null) await registry.refresh();
+        if (this.#node === null && registry.state.names.size === 0) return [];
+        return (await this.#ensureStarted()).enrolment.findAway(selection, listed);
+      },
       joined: {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
@@ -124,7 +131,12 @@ export class MeshService implements HandlerMesh {
       return revoked;
     }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
-    if (incoming.do === 'members') return node.members(incoming.action);
+    if (incoming.do === 'members')
+      return incoming.outline === undefined
+        ? node.members(incoming.action)
+        : node.outline(incoming.action!, incoming.outline.labels);
+    if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
+    if (incoming.do === 'clear') return node.clear(incoming.type);
     if (incoming.do === 'status') return node.status();
     if (incoming.do === 'heal' || incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
     if (incoming.do === 'cancel') {
@@ -153,6 +165,10 @@ export class MeshService implements HandlerMesh {
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
+    if (operation.user !== undefined && (operation.options as ActOptions).keep === true)
+      throw new InvalidOptionError(
+        `${kind}: an end user's message cannot keep ${type}, because members would still get it after the user is erased: keep it from a message without a user`,
+      );
     // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
     // action continues and the handler's next run gets its result.
     const send = async (request: MeshRequest | DelegateRequest): Promise<unknown> =>

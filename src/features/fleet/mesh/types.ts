@@ -38,6 +38,11 @@ export interface FleetMesh extends MeshTextMethods {
     payload: NoInfer<T | I>,
     options?: CascadeOptions,
   ): Promise<CascadeResult>;
+  /**
+   * Deletes the current values of a contract, or of the contract with this type. Members keep what they have committed. Resolves
+   * with the ids of the actions that were kept.
+   */
+  clear(contract: Contract | string): Promise<readonly string[]>;
   /** Asks every member that offers the contract, and collects the answers until a quorum is reached. */
   readonly gather: GatherMethod;
   /** Every member, ordered by name. */

@@ -24,7 +24,7 @@ import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
 import { TASK_PREFIX } from '../names.ts';
 import { runJob } from '../users/jobs.ts';
-import { ACT_RULES, type VerbTransport } from './requests.ts';
+import { ACT_RULES, findAway, pickScope, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
 import { isChosen, memberKey, noMemberError } from './gather-choice.ts';
 import { byName } from './member-info.ts';
@@ -81,8 +81,18 @@ export async function ask({ gather }: VerbTransport, text: string, given: MeshAs
   const groups = [...Map.groupBy(result.answers, ({ value }) => canonicalJson(value as Json)).values()]
     .map((equal) => ({ value: equal[0]!.value, members: equal.map(({ member }) => member).toSorted() }))
     .toSorted((a, b) => b.members.length - a.members.length || byName({ name: a.members[0]! }, { name: b.members[0]! }));
-  const { id, reached, invited, answers, failures, unanswered, durationMs } = result;
-  return { id, reached, invited, answered: answers.length, groups, failures: failures.map(toFailure), unanswered, durationMs };
+  const { id, reached, invited, answers, failures, unanswered, away, durationMs } = result;
+  return {
+    id,
+    reached,
+    invited,
+    answered: answers.length,
+    groups,
+    failures: failures.map(toFailure),
+    unanswered,
+    ...(away && { away }),
+    durationMs,
+  };
 }
 
 export async function delegate(
@@ -137,6 +147,13 @@ export async function broadcast(
   if (takers.length === 0) throw noMemberError(Broadcast.type, choice);
   if (!takers.some(isUp)) throw new SkeinError('no-members', 'every selected member that takes broadcasts is quarantined');
 
+  const { capability } = choice;
+  const taking = at === undefined ? { contract: Broadcast.type } : { action: Broadcast.type };
+  const absence = await findAway(
+    transport.send,
+    { ...pickScope(choice), ...taking, ...(capability !== undefined && { capability }) },
+    limits.signal,
+  );
   const actOptions = { ...limits, ...(at !== undefined && { at }), idempotencyKey: `${id}/act`, quorum: ANY_MEMBER };
   const actors = actionSelectors(acting.filter(isUp), all);
   const parts = [
@@ -176,6 +193,7 @@ export async function broadcast(
     unanswered: deliveries.flatMap(({ unanswered }) => unanswered),
     unsupported: unsupported.map(({ name }) => name),
     unavailable: takers.filter((member) => !isUp(member) || !wasInvited(member)).map(({ name }) => name),
+    ...absence,
     durationMs: performance.now() - startedAt,
   };
 }

@@ -59,6 +59,7 @@ class GatherRun<R> {
   #changed: PromiseWithResolvers<void> | null = null;
   #targets: readonly GatherTarget[] = [];
   #tally: Tally | null = null;
+  #away: GatherResult['away'];
   #id = '';
   #needed = 0;
   #startedAt = 0;
@@ -98,7 +99,9 @@ class GatherRun<R> {
     // A person who merely falls into a sample must not hold up the answers of the others.
     const isSample = planned.choice !== undefined && planned.choice.members === undefined;
     const personTimeoutMs = this.#options.timeoutMs ?? (isSample ? TIMEOUT_MS : PERSON_TIMEOUT_MS);
-    const request = { ...planned, personTimeoutMs };
+    const { priority, approvedBy, members, labels } = this.#options;
+    const scope = { ...(members && { members }), ...(labels && { labels }) };
+    const request = { ...planned, personTimeoutMs, ...((members ?? labels) && { scope }) };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -112,15 +115,15 @@ class GatherRun<R> {
       else
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
     }, timeoutMs);
-    const { priority, approvedBy, members, labels } = this.#options;
     // A gather with a `priority` may be refused while the mesh is degraded. `source` checks that, so it gets the options that
     // matter for the check.
-    const admission = { ...(approvedBy && { approvedBy }), ...(members && { members }), ...(labels && { labels }) };
+    const admission = { ...(approvedBy && { approvedBy }), ...scope };
     const availableMembers = await this.#plan.source(
       priority === undefined ? request : { ...request, admission: { ...admission, priority } },
       ended,
     );
     if (ended.aborted) return;
+    this.#away = availableMembers.away;
     this.#targets = invite(request.type, availableMembers, this.#options);
     const people = this.#targets.flatMap(({ name, isPerson }) => (isPerson === true ? [name] : []));
     if (personTimeoutMs > timeoutMs && people.length > 0) {
@@ -230,6 +233,7 @@ class GatherRun<R> {
       agreed: reached ? tally!.leading.map((member) => this.#answers.get(member)!) : [],
       failures: this.#outcomes.filter((outcome) => !outcome.ok),
       unanswered: this.#targets.filter((_, member) => tally!.isOpen(member)).map(({ name }) => name),
+      ...(this.#away && { away: this.#away }),
       hedges: tally?.hedges ?? 0,
       durationMs: tally === null ? 0 : this.#elapsed(),
     });

@@ -9,7 +9,7 @@ import {
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
 import { amountToCount, type TallyRule } from './tally.ts';
-import type { GatherOptions, GatherTarget, HedgeOptions } from '../../../platform/gather-types.ts';
+import type { GatherOptions, GatherTarget, GatherTargets, HedgeOptions } from '../../../platform/gather-types.ts';
 
 const HEDGE_BUDGET = 0.1;
 const NAMES_SHOWN = 5;
@@ -42,7 +42,7 @@ export function checkGatherOptions(options: unknown): void {
  * Selects the members to call among those that offer the contract `type`. A named member that is missing is an error, because
  * omitting it would lower a quorum that is given as a share.
  */
-export function invite(type: string, offering: readonly GatherTarget[], options: GatherOptions<never>): GatherTarget[] {
+export function invite(type: string, offering: GatherTargets, options: GatherOptions<never>): GatherTarget[] {
   const named = new Set(options.members);
   const present = new Set(offering.map(({ name }) => name));
   const absent = [...named].filter((name) => !present.has(name));
@@ -54,7 +54,9 @@ export function invite(type: string, offering: readonly GatherTarget[], options:
   );
   if (invited.length > 0) return invited;
   const which = wanted.length === 0 ? '' : ` with the labels ${wanted.map((label) => label.join('=')).join(',')}`;
-  throw new SkeinError('no-members', `gather: no available member${which} offers ${type}`);
+  const { away = [] } = offering;
+  const absence = away.length === 0 ? '' : `; away: ${formatNames(away)}`;
+  throw new SkeinError('no-members', `gather: no available member${which} offers ${type}${absence}`);
 }
 
 /** Converts the quorum and the hedging budget (extra calls to slow members) to counts. Hedging requires idempotent members. */

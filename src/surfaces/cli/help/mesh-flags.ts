@@ -151,6 +151,8 @@ const ACT: Flags = {
     excludes: { flags: ['at'], because: 'each phase of a cascade has its own target time' },
     help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
   },
+  'require-all': { type: 'boolean', help: 'act: abort if an enrolled member is away or quarantined' },
+  keep: { type: 'boolean', help: 'act: keep it as the current value, which members get when they join' },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
 };
 
@@ -174,6 +176,7 @@ const TOKEN: Flags = {
 /** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
+  ['clear', Object.keys(FLEET)],
   ['revoke', Object.keys(FLEET)],
   ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],

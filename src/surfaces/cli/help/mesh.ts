@@ -30,7 +30,7 @@ const WHICH_MESH =
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | members | token | act | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+      '[status | members | token | act | clear | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
     summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
@@ -43,6 +43,7 @@ export const MESH: Commands = {
       ['members', "List a fleet's members, with the mesh's mode, breakers and conflicts"],
       ['token <name>...', 'Create a token with which remote members of these names join; `sensor-*` is a prefix'],
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
+      ['clear <contract>', 'Delete the current values that `act --keep` has stored'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
       ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
       ['up', 'Start a numbered mesh in the foreground'],

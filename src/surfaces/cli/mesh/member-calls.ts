@@ -20,6 +20,7 @@ import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
+import { awayLines } from './members.ts';
 import { announcePeople } from './people-notice.ts';
 
 const SHOWN_MAX = 10;
@@ -58,10 +59,11 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     // The result of a cascade.
     if ('phases' in result) {
-      if (result.phases.length === 0) return noMember(`no available member acts on ${type}`);
-      emit(surface, json, { schema: 'skein.mesh-cascade.v1', fleet: connection.fleet.name, ...result }, (style) =>
-        cascadeLines(result, style),
-      );
+      if (result.phases.length === 0) return noMember(`no available member acts on ${type}`, result.away);
+      emit(surface, json, { schema: 'skein.mesh-cascade.v1', fleet: connection.fleet.name, ...result }, (style) => [
+        ...cascadeLines(result, style),
+        ...absenceLines(result, style),
+      ]);
       return result.completed
         ? 0
         : result.overBudget !== undefined || result.phases.some((phase) => wasVetoed(phase.result))
@@ -69,10 +71,10 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
           : 1;
     }
     const { invited, committed, quarantined } = result.counts;
-    if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`);
+    if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`, result.away);
     const ok = result.decision === 'commit' && committed / invited >= quorum;
     const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, synthetic: false, ...result };
-    emit(surface, json, document, (style) => actLines(result, style));
+    emit(surface, json, document, (style) => [...actLines(result, style), ...absenceLines(result, style)]);
     return ok ? 0 : wasVetoed(result) ? 3 : 1;
   });
 }
@@ -90,7 +92,7 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
       }
       const result = await running;
       const document = { schema: 'skein.mesh-gather.v1', fleet: connection.fleet.name, type, synthetic: false, ...result };
-      emit(surface, json, document, (style) => gatherLines(result, style));
+      emit(surface, json, document, (style) => [...gatherLines(result, style), ...absenceLines(result, style)]);
       return result.reached ? 0 : result.failures.some(({ error }) => MEMBER_VETO.test(error)) ? 3 : 1;
     } catch (error) {
       if (options.signal.aborted)
@@ -127,7 +129,11 @@ async function withCall<Options>(
     const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [contractName];
     const role = `${command === 'act' ? 'an action' : 'an offer'} of a member of ${connection.fleet.name}`;
     const type = typeNamed(contractName, [...new Set(known)], role);
-    if (!type.ok) return type.problem;
+    if (!type.ok) {
+      // Every member that has the contract may be away.
+      const { away } = await createMeshClient(connection).status();
+      return { ...type.problem, details: [...type.problem.details, ...awayLines(away)] };
+    }
     const interrupted = new AbortController();
     const stopListening = surface.onSignal(() => interrupted.abort());
     const { signal } = interrupted;
@@ -142,8 +148,14 @@ async function withCall<Options>(
   });
 }
 
-function noMember(what: string): Problem {
-  return { kind: 'missing', what, details: [], next: 'skein mesh members' };
+function absenceLines({ away, kept }: Pick<ActResult, 'away' | 'kept'>, style: Style): string[] {
+  const keptText =
+    kept === true ? 'kept as the current value, which members get when they join' : 'not kept as the current value';
+  return [...awayLines(away).map((line) => style.paint('alarm', line)), ...(kept === undefined ? [] : [keptText])];
+}
+
+function noMember(what: string, away?: readonly string[]): Problem {
+  return { kind: 'missing', what, details: awayLines(away), next: 'skein mesh members' };
 }
 
 function wasVetoed({ reason: why, members }: ActResult): boolean {

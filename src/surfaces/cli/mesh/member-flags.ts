@@ -30,6 +30,8 @@ export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOpti
     at: flags.value<TargetTime>('at')?.(now),
     windowMs: flags.number('window'),
     marginMs: flags.number('margin'),
+    requireAll: flags.on('require-all') || null,
+    keep: flags.on('keep') || null,
     outcomes: flags.value('outcomes'),
     strategy: flags.text('strategy')?.replace('_', '-'),
     idempotencyKey: flags.text('key'),

@@ -94,7 +94,13 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
       return [`  ${who}: ${first}`, ...rest.map((line) => `    ${line}`)];
     });
     const head = `${answered} of ${plural(invited, 'member')} answered in ${formatDuration(durationMs)}`;
-    const lines = [head, ...answers, ...failureLines(failures), ...nameLines('no answer', unanswered)];
+    const lines = [
+      head,
+      ...answers,
+      ...failureLines(failures),
+      ...nameLines('no answer', unanswered),
+      ...nameLines('away', result.away ?? []),
+    ];
     return { result, exit: exitCode(reached, failures), lines };
   }
   const result = await mesh.broadcast(text, options);
@@ -105,6 +111,7 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     ...failureLines(failures),
     ...nameLines('no reply', unanswered),
     ...nameLines('unavailable', unavailable),
+    ...nameLines('away', result.away ?? []),
     ...nameLines(options.at === undefined ? 'not taking broadcasts' : 'not taking broadcasts with a target time', unsupported),
   ];
   return { result, exit: exitCode(reached, failures), lines };

@@ -1,5 +1,5 @@
 /**
- * `skein mesh members`, `skein heal`, `skein mesh freeze`, `thaw` and `revoke` for the named members of a running fleet.
+ * `skein mesh members`, `skein heal`, `skein mesh freeze`, `thaw`, `clear` and `revoke` for the named members of a running fleet.
  * Freezing *quarantines* a member, which is then not invited to actions or gathers until it is *healed* (or thawed). Each cluster
  * and sector of members also has a circuit breaker, which healing resets.
  */
@@ -16,13 +16,14 @@ import { resolveHome } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
-import { contractShortName, withFleet } from '../fleet/running-fleet.ts';
+import { contractShortName, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 
 export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 type ClusterSummary = NonNullable<MeshHealth['sectors'][number]['clusterSummaries']>[number];
 
 const [ROWS_MAX, CLUSTERS_MAX] = [50, 10];
+const AWAY_MAX = 10;
 
 /** Whether `SKEIN_STORE` names a cluster's database, or a fleet runs in the state directory. */
 export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean> {
@@ -118,11 +119,32 @@ export function revokeKeys(targets: readonly string[], flags: Parsed, surface: S
   });
 }
 
+export function clearValues(contract: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const mesh = createMeshClient(connection);
+    const { current = [] } = await mesh.status();
+    const type = typeNamed(contract, [...new Set(current.map((value) => value.type))], 'a contract with a current value');
+    if (!type.ok) return type.problem;
+    const cleared = await mesh.clear(type.value);
+    emit(surface, json, { schema: 'skein.mesh-cleared.v1', fleet: connection.fleet.name, type: type.value, cleared }, () => [
+      `cleared ${plural(cleared.length, 'current value')} of ${type.value}; members keep what they have committed`,
+    ]);
+    return 0;
+  });
+}
+
+/** Names the enrolled members that are not connected. Empty if there are none. */
+export function awayLines(away: readonly string[] = []): string[] {
+  const more = away.length > AWAY_MAX ? ` and ${away.length - AWAY_MAX} more; --json lists all` : '';
+  return away.length === 0 ? [] : [clean(`away: ${away.slice(0, AWAY_MAX).join(', ')}${more}`)];
+}
+
 /** Describes what is wrong with the mesh. Empty if it is healthy. */
-export function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
+export function healthLines({ mode, members, active, breaker, sectors, conflicts, away }: MeshHealth): string[] {
   const lines = [
     ...(mode === 'FULL' ? [] : [`mode ${mode}: ${active} of ${plural(members, 'member')} active`]),
     ...(breaker === 'open' ? ["the mesh's breaker is open"] : []),
+    ...awayLines(away),
     ...sectors.flatMap((sector) => [
       ...(sector.lost === 0
         ? []
@@ -186,6 +208,9 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
     ...(rows.length === 0 ? [] : table(style, cells, [6])),
     ...(members.length > shown.length ? [`  and ${members.length - shown.length} more; --json lists all`] : []),
     ...clusterLines(clusters, style),
+    ...(health.current ?? []).map(({ type, id, since }) =>
+      clean(`current value of ${contractShortName(type)}: ${id}, since ${new Date(since).toISOString()}`),
+    ),
     ...(quarantined.length === 0 ? [] : [`${style.paint('dim', 'next:')}  skein heal ${clean(quarantined[0]!.name)}`]),
   ];
 }

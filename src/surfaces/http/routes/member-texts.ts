@@ -31,6 +31,7 @@ const RESULT = {
   invited: Count,
   failures: Failures,
   unanswered: Names,
+  away: Type.Optional(Names),
   durationMs: Type.Number(),
 };
 

@@ -21,6 +21,7 @@ import { type Route, route } from '../route.ts';
 
 const closed = { additionalProperties: false };
 const Names = Type.Array(Type.String());
+const Away = Type.Optional(Type.Array(Type.String(), { description: 'The enrolled members that were not connected' }));
 const Node = Type.Union([Type.String(), Type.Null()]);
 const Labels = Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } });
 /** The fields that actions and gathers share. `members` and `labels` select who takes part. */
@@ -169,6 +170,21 @@ export const MEMBER_ROUTES: readonly Route[] = [
           storeError: Type.Optional(Type.String()),
         }),
       ),
+      away: Away,
+      current: Type.Optional(
+        Type.Array(
+          Type.Object(
+            {
+              id: Type.String(),
+              type: Type.String(),
+              since: Type.Number(),
+              members: Type.Optional(Names),
+              labels: Type.Optional(Labels),
+            },
+            { title: 'CurrentValue' },
+          ),
+        ),
+      ),
       conflicts: Type.Array(
         Type.Object({
           member: Type.String(),
@@ -238,6 +254,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
         contract: ContractName,
         ...REQUEST,
         quorum: Type.Optional(Share),
+        requireAll: Type.Optional(Type.Boolean({ description: 'Abort if an enrolled member is away or quarantined' })),
+        keep: Type.Optional(Type.Boolean({ description: 'Keep it as the current value, which members get when they join' })),
         at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
         marginMs: Type.Optional(Type.Number({ minimum: 0, maximum: 300_000, description: 'Spare time before the target time' })),
@@ -254,6 +272,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
       at: Measure,
       windowMs: Type.Number(),
       unreachable: Names,
+      away: Away,
+      kept: Type.Optional(Type.Boolean()),
       counts: Type.Object({
         invited: Count,
         prepared: Count,
@@ -296,6 +316,21 @@ export const MEMBER_ROUTES: readonly Route[] = [
     },
   }),
   route({
+    id: 'clearCurrentValues',
+    method: 'POST',
+    path: '/fleets/:fleet/mesh/clear',
+    summary: "Delete a contract's current values",
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object({ contract: ContractName }, closed),
+    response: Type.Object({ cleared: Type.Array(Type.String(), { description: 'The ids of the actions that were kept' }) }),
+    async handle({ context, params, body: { contract } }) {
+      const fleet = await context.fleet(params.fleet);
+      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
+      return { cleared: await createMeshClient(fleet).clear(type) };
+    },
+  }),
+  route({
     id: 'gather',
     method: 'POST',
     path: '/fleets/:fleet/gathers',
@@ -324,6 +359,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       agreed: Type.Array(Answer),
       failures: Type.Array(Type.Object({ ...REPLY, ok: Type.Literal(false), error: Type.String() })),
       unanswered: Names,
+      away: Away,
     }),
     async handle({ context, params, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);

@@ -40,8 +40,9 @@ export interface VoteCount {
   readonly pending: number;
 }
 
-/** The number of members that form the quorum. */
+/** The number of members that an operation waits for. */
 export function quorumSize(terms: VoteOptions | undefined, invited: number): number {
+  if (terms?.waitsForAll === true) return invited;
   return Math.ceil(((terms?.quorum ?? QUORUM.readyMin) - 1e-12) * invited);
 }
 
@@ -64,6 +65,7 @@ export class Ballot {
   /** When `verdict` may change without a new vote. */
   wakeAt: number = Infinity;
   readonly #quorum: number;
+  readonly #waitsForAll: boolean;
   readonly #approval: string;
   readonly #marginMs: number;
   readonly #forecast: Forecast;
@@ -82,17 +84,15 @@ export class Ballot {
     this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
     this.#quorum = terms.quorum ?? QUORUM.readyMin;
     this.#marginMs = marginMs;
+    this.#waitsForAll = terms.waitsForAll ?? false;
     this.#forecast = forecast;
     this.#openedAt = now;
     this.#timeoutAt = askedAt + (timeoutMs ?? TIMEOUT_MS + 2 * forecast.leadMs);
     this.#driftMs = 2 * driftMs((at ?? now) - now);
     // `votesBy` is when the votes should be at the root.
     // - With an automatic T, late votes only delay it, so they are due as soon as predicted.
-    // - With a fixed T, late votes abort the operation, so they are due well before the decision, with extra margins.
-    const votesBy =
-      at === null
-        ? now + Math.min(forecast.leadMs, (this.#timeoutAt - now) * 0.75)
-        : at - reachMs - 2 * (marginMs + this.#driftMs) - forecast.leadMs / 4;
+    // - With a fixed T, late votes abort the operation, so the members prepare at once.
+    const votesBy = at === null ? now + Math.min(forecast.leadMs, (this.#timeoutAt - now) * 0.75) : now;
     const expiresAt = at ?? this.#timeoutAt + reachMs + marginMs + EXPIRY_GRACE_MS;
     this.plan = { type: 'plan', run, payload, votesBy, at, expiresAt, commitTimeoutMs: timeoutMs ?? TIMEOUT_MS };
   }
@@ -126,7 +126,8 @@ export class Ballot {
     this.#metAt ??= now;
     const { isCold, leadMs } = this.#forecast;
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.#openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
-    this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
+    if (!this.#waitsForAll)
+      this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
     if (pending > 0 && now < this.wakeAt) return null;
     return {
       decision: 'commit',

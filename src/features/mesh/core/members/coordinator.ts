@@ -14,12 +14,13 @@
  */
 import { Downlinks, earliest, Uplink } from './connections.ts';
 import { chunks } from './link.ts';
-import { Listing } from './listing.ts';
+import { Listing, outline } from './listing.ts';
 import type { CoordinatorEffect, CoordinatorInput, CoordinatorOptions, Machine } from './machines.ts';
 import type { RootToSector, SectorSizes } from './messages.ts';
+import { type Names, NO_NAMES, presenceChanges } from './presence.ts';
 import { Requests } from './requests.ts';
 import { Root } from './root.ts';
-import { Roster } from './roster.ts';
+import { type Member, Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
 import { SectorStore } from './sector-store.ts';
 import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
@@ -50,6 +51,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   #isRetired = false;
   /** Replies to surveys that healed or quarantined members. They wait until those changes are stored. */
   readonly #pendingReplies: (() => void)[] = [];
+  /** The names that the root at the other end of each link knows to be connected here. */
+  readonly #sentPresence = new WeakMap<RootLink['link'], Names>();
   #effects: CoordinatorEffect[] = [];
 
   constructor(options: CoordinatorOptions) {
@@ -60,6 +63,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       roster,
       remotePaths: new Map(),
       redactReason: options.redactReason,
+      holds: options.holds,
       store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
         up: () => {},
@@ -93,6 +97,19 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   /** Whether this sector takes part in the run, and has not concluded it yet. */
   hasRun(run: string): boolean {
     return this.#runs.has(run);
+  }
+
+  names(): Names {
+    return this.#sector.roster.names();
+  }
+
+  actingOn(action: string): Member[] {
+    return this.#sector.roster.select({ action });
+  }
+
+  /** The members that were told to prepare this action, and may soon commit it. */
+  busyWith(action: string, now: number): Set<Member> {
+    return new Set([...this.#runs.values()].flatMap((run) => run.busyMembers(action, now)));
   }
 
   /** The host of a connected member. */
@@ -189,6 +206,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#runs.delete(run);
   }
 
+  #sendPresence({ link }: RootLink, names: Names): void {
+    for (const change of presenceChanges(this.#sentPresence.get(link) ?? NO_NAMES, names)) link.send(change);
+    this.#sentPresence.set(link, names);
+  }
+
   #sendCensus(now: number): void {
     const [members, last] = [this.#isRetired ? 0 : this.#sector.roster.size, this.#census];
     if (!this.hasRootLink() || members === last?.members) return;
@@ -223,8 +245,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   #localRoot(): RootConnection {
-    const { incarnation, node } = this.#options;
-    return (this.#local ??= { ...this.#connect(), root: new Root({ incarnation: `${incarnation}.local` }, node) });
+    const { incarnation, node, enrolled } = this.#options;
+    return (this.#local ??= { ...this.#connect(), root: new Root({ incarnation: `${incarnation}.local`, enrolled }, node) });
   }
 
   /** Carries frames between this coordinator and its embedded root. Returns false if there were none. */
@@ -246,6 +268,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'invite': {
         const run = this.#runs.get(message.run) ?? new SectorRun(this.#sector, uplink, message, now);
         this.#runs.set(message.run, run);
+        if (run.present !== undefined) this.#sendPresence(uplink, run.present);
         return uplink.send(run.offer);
       }
       case 'plan':
@@ -268,6 +291,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'release':
         return this.#forget(message.run);
       case 'survey': {
+        if (message.away !== undefined) this.#sendPresence(uplink, this.#sector.roster.names());
         const { link } = uplink; // reply on this link only, because the root on a later link may reuse the query number
         return this.#survey(message, now, ({ query, members: all, sectors }) => {
           for (const members of chunks(all)) link.send({ type: 'members', query, members, isLast: false });
@@ -311,7 +335,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       return reply({ type: 'members', query, members: [] });
     }
     const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
-    const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
+    const listed = health
+      ? selected.filter((member) => member.quarantine?.conflict !== undefined)
+      : request.outline === true
+        ? outline(selected)
+        : selected;
     const listing = this.#listing(now);
     const members = request.grouped === true ? listing.groups(listed) : listing.members(listed);
     if (!heal && !quarantine && !health) return reply({ type: 'members', query, members });

@@ -99,6 +99,13 @@ export class Listing {
   }
 }
 
+/** The active leads, and the first two other active members. That is all that a cascade needs to plan a wave:
+ * one of the two may have to stand in for a lead, and the second shows that there are more. */
+export function outline(members: readonly Member[]): Member[] {
+  const others = members.filter((member) => !isQuarantined(member) && !isLead(member)).slice(0, 2);
+  return members.filter((member) => others.includes(member) || isLead(member));
+}
+
 function isLead(member: Member): boolean {
   return electLead(member.cluster.members) === member;
 }

@@ -9,9 +9,11 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
+import type { Member } from './roster.ts';
 import type {
   ActRequest,
   ActResult,
+  EnrolledSelection,
   MemberSpec,
   OperationRecords,
   Quarantine,
@@ -130,7 +132,14 @@ export type HostEffect =
   /** No effect of this operation follows, and later answers are ignored. */
   | { readonly type: 'finished'; readonly operation: HostOperation };
 
-export interface CoordinatorOptions extends MachineOptions {
+export interface RootOptions extends MachineOptions {
+  /** The names of the selected enrolled members, whether or not they are connected. */
+  readonly enrolled?: ((selection: EnrolledSelection) => readonly string[]) | undefined;
+}
+
+export interface CoordinatorOptions extends RootOptions {
+  /** Lets the driver delay the `prepare` of one host's members. It is asked again at each poll. */
+  readonly holds?: (action: string, members: readonly Member[]) => boolean;
   readonly node: string;
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;

@@ -9,12 +9,14 @@
  * sender's clock unless noted.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
+import type { PresenceChange } from './presence.ts';
 import type {
   ActCounts,
   ActRequest,
   ActResult,
   DecisionRecord,
   MemberResult,
+  MemberScope,
   MemberSelection,
   MemberSpec,
   RemotePath,
@@ -127,6 +129,8 @@ export interface Offer {
   /** The same for its slowest remote member, if it has any. The three fields above leave remote members out. */
   readonly remoteMs?: number;
   readonly health?: SectorCounts;
+  /** The `required` members that a quarantine or a breaker keeps out. */
+  readonly excluded?: readonly string[];
 }
 
 /** A coordinator's answer to a root that takes over an undecided operation. */
@@ -187,6 +191,7 @@ export type SectorToRoot =
   | (SurveyAnswer & { readonly isLast: boolean })
   | { readonly type: 'unfinished'; readonly id: string; readonly run: string }
   | Offer
+  | PresenceChange
   | Resumed
   | { readonly type: 'census'; readonly members: number; readonly known: SectorSizes }
   | { readonly type: 'summary'; readonly run: string; readonly counts: OutcomeCounts }
@@ -205,6 +210,10 @@ export type RootToSector =
       readonly id: string;
       readonly selection: MemberSelection & { readonly action: string };
       readonly obeysBreakers?: boolean;
+      /** Asks for the `PresenceChange` messages ahead of the offer. */
+      readonly wantsPresence?: boolean;
+      readonly required?: MemberScope;
+      readonly isDelivery?: boolean;
     }
   | Plan
   | Decide

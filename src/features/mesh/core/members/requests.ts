@@ -68,10 +68,11 @@ export class Requests {
   /** Handles a reply of the root. Member lists arrive in parts, and are collected until the final message. */
   receive(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
     if (message.type === 'members') {
-      const { query, sectors } = message;
+      const { query, sectors, away } = message;
       const members = this.#surveys.get(query)?.members ?? [];
       members.push(...message.members);
-      if (message.isLast && this.#surveys.delete(query)) this.#emit({ type: 'members', query, members, sectors });
+      if (message.isLast && this.#surveys.delete(query))
+        this.#emit({ type: 'members', query, members, sectors, ...(away && { away }) });
       return;
     }
     const id = message.type === 'result' ? message.result.id : message.id;

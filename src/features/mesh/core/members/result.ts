@@ -30,12 +30,13 @@ export function buildActResult(
   { decision, reason, at }: DecisionRecord,
   sectorReport: (node: string) => SectorReport,
 ): ActResult {
-  const { action, windowMs, quarantined } = begin;
+  const { action, windowMs, quarantined, away } = begin;
+  const awayNames = new Set(away);
   const absent = begin.absent.map((name): MemberResult => ({
     name,
     node: null,
     outcome: 'missed',
-    reason: 'no active member with this name matches',
+    reason: awayNames.has(name) ? 'it is not connected' : 'no active member with this name matches',
   }));
   const members = [...begin.sectors.flatMap(({ node }) => sectorReport(node).report), ...absent];
   const invited = begin.sectors.reduce((sum, sector) => sum + sector.invited, absent.length);
@@ -47,7 +48,21 @@ export function buildActResult(
     .filter((sector) => countReported(sectorReport(sector.node)) < sector.invited)
     .map(({ node }) => node);
   const unreachable = [...begin.unreachable, ...silent];
-  return { id, action, decision, reason, at, windowMs, counts: { ...counts, invited, quarantined }, unreachable, members };
+  // A halt after the decision may have stopped every member, and then no other is to get the value either.
+  const kept = decision === 'commit' && counts.committed + counts.unknown > 0;
+  const optional = { ...(away && { away }), ...(begin.keep === true && { kept }) };
+  return {
+    id,
+    action,
+    decision,
+    reason,
+    at,
+    windowMs,
+    counts: { ...counts, invited, quarantined },
+    unreachable,
+    ...optional,
+    members,
+  };
 }
 
 export function countOutcomes(members: readonly MemberResult[], windowMs: number): Record<keyof OutcomeCounts, number> {

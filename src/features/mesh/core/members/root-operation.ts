@@ -17,8 +17,17 @@ import { admissionRefusal, type Census } from './health.ts';
 import { chunks } from './link.ts';
 import type { StoreEffect, StoreInput } from './machines.ts';
 import type { MeshFailure, Offer, OutcomeCounts, RemoteDelays, Resumed, RootToSector, SectorToRoot } from './messages.ts';
+import { findAway, type Names, NO_NAMES } from './presence.ts';
 import { countReported, buildActResult } from './result.ts';
-import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, OperationRecords } from './types.ts';
+import type {
+  ActRequest,
+  ActResult,
+  BeginRecord,
+  DecisionRecord,
+  EnrolledSelection,
+  MemberResult,
+  OperationRecords,
+} from './types.ts';
 
 const WINDOW_MS = 50;
 /** How long an invitation waits for a node that is neither answering nor known to be gone. */
@@ -27,7 +36,7 @@ const INVITE_MS = 5_000;
 const RESUME_MS = 15_000;
 const ROOT_CHANGED = 'the root changed before the decision';
 /** The request options that are stored as the begin record's `terms`, so that another root can decide the vote. */
-const VOTE_OPTION_KEYS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
+const VOTE_OPTION_KEYS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy', 'waitsForAll'] as const;
 const STORE_RETRY_MS = 500;
 const STORE_ATTEMPTS = 20;
 const EXTRA_MS_MAX = 10_000;
@@ -46,12 +55,17 @@ export interface RootContext {
   nodes(): string[];
   /** Whether the node is disconnected and the root has stopped waiting for it. */
   readonly isGone: (node: string, now: number) => boolean;
+  enrolled(selection: EnrolledSelection): readonly string[];
+  /** The members that the node last reported as connected. */
+  presentOn(node: string): Names;
   emit(effect: StoreEffect): void;
 }
 
 /** One sector's part in the operation. */
 interface Part {
   offer: Offer | undefined;
+  /** The members that were connected when it was invited. */
+  present: Names;
   invited: number;
   prepared: number;
   declined: number;
@@ -95,6 +109,8 @@ export class RootOperation {
   /** After a takeover: the first root's clock minus this root's. */
   #shiftMs: number | undefined;
   #decisionLateMs = 0;
+  /** The enrolled members in the request's scope. */
+  #enrolled: readonly string[] = [];
 
   constructor(root: RootContext, id: string, run: string, now: number) {
     this.#root = root;
@@ -126,10 +142,15 @@ export class RootOperation {
     const { sectors } = this.#root;
     const { run } = this;
     if (this.#phase === 'inviting') {
-      const { action, members, labels, priority } = this.#request!.request;
-      const selection = { action, ...(members && { members }), ...(labels && { labels }) };
-      if (part.offer === undefined)
-        sectors.send(node, { type: 'invite', run, id: this.#id, selection, obeysBreakers: priority !== undefined });
+      const { action, members, labels, except, priority, scope, requireAll, isDelivery } = this.#request!.request;
+      const selection = { action, ...(members && { members }), ...(labels && { labels }), ...(except && { except }) };
+      const options = {
+        obeysBreakers: priority !== undefined,
+        ...(this.#enrolled.length > 0 && { wantsPresence: true }),
+        ...(requireAll === true && scope && { required: scope }),
+        ...(isDelivery === true && { isDelivery }),
+      };
+      if (part.offer === undefined) sectors.send(node, { type: 'invite', run, id: this.#id, selection, ...options });
     } else if (this.#phase === 'voting') {
       if (part.offer !== undefined) sectors.send(node, { ...this.#ballot!.plan, isResumed: run !== this.#ownRun });
     } else if (this.#phase === 'reporting' && countReported(part) < part.invited) {
@@ -157,7 +178,8 @@ export class RootOperation {
       const { prepared, declined, remote = [], committed } = message;
       Object.assign(part, committed === undefined ? { prepared, declined, remote } : { committed });
     } else if (message.type === 'offer') {
-      if (this.#phase === 'inviting') Object.assign(part, { offer: message, invited: message.invited });
+      if (this.#phase === 'inviting')
+        Object.assign(part, { offer: message, invited: message.invited, present: this.#root.presentOn(node) });
     } else if (this.#phase === 'reporting') {
       if (message.type === 'summary') part.summary = message.counts;
       else {
@@ -254,7 +276,8 @@ export class RootOperation {
     for (const node of this.#parts.keys()) this.syncSector(node);
   }
 
-  #invite({ at, timeoutMs = Infinity }: ActRequest, now: number): void {
+  #invite({ action, scope, at, timeoutMs = Infinity }: ActRequest, now: number): void {
+    if (scope !== undefined) this.#enrolled = this.#root.enrolled({ ...scope, action });
     for (const node of this.#root.nodes()) this.#parts.set(node, newPart(0));
     // With a fixed T in the future, spend at most half of the remaining time waiting for offers.
     this.#until = now + Math.min(INVITE_MS, at === undefined ? timeoutMs : at > now ? (at - now) / 2 : INVITE_MS);
@@ -271,6 +294,14 @@ export class RootOperation {
       ...Object.fromEntries(VOTE_OPTION_KEYS.flatMap((key) => (request[key] === undefined ? [] : [[key, request[key]]]))),
     };
     this.#refusal = this.#checkAdmission(request, unreachable);
+    const away = findAway(
+      this.#enrolled,
+      parts.map(([, part]) => part.present),
+    );
+    const excluded = new Set(parts.flatMap(([, part]) => part.offer?.excluded ?? []));
+    const required = request.requireAll === true ? [...away, ...this.#enrolled.filter((name) => excluded.has(name))] : [];
+    const wanted = new Set([...(request.members ?? []), ...required]);
+    for (const name of request.except ?? []) wanted.delete(name);
     return {
       run: this.#ownRun,
       action: request.action,
@@ -278,7 +309,9 @@ export class RootOperation {
       at: request.at ?? null,
       windowMs: request.windowMs ?? WINDOW_MS,
       sectors: parts.filter(([, part]) => part.invited > 0).map(([node, { invited }]) => ({ node, invited })),
-      absent: [...new Set(request.members)].filter((name) => !found.has(name)),
+      absent: [...wanted].filter((name) => !found.has(name)),
+      ...(request.scope && { away }),
+      ...(request.keep === true && { keep: true }),
       quarantined: parts.reduce((sum, [, part]) => sum + (part.offer?.quarantined ?? 0), 0),
       unreachable,
       ...(request.outcomes !== undefined && { outcomes: request.outcomes }),
@@ -380,7 +413,8 @@ export class RootOperation {
       for (const [delayMs, members] of part.remote) remote.push([this.#nodeDelayMs(node) + delayMs, members]);
     }
     const preparedLocally = remote.reduce((rest, [, members]) => rest - members, count.prepared);
-    const needed = quorumSize(terms, count.invited) - preparedLocally;
+    const awaited = terms?.waitsForAll === true ? count.prepared : quorumSize(terms, count.invited);
+    const needed = awaited - preparedLocally;
     const downMs = deliveryMs(this.#slowestDownMs(false), remote, needed, at === null);
     return this.#ballot!.verdict(count, this.#reachMs(downMs), now + (this.#shiftMs ?? 0));
   }
@@ -439,6 +473,7 @@ export class RootOperation {
 function newPart(invited: number): Part {
   return {
     offer: undefined,
+    present: NO_NAMES,
     invited,
     prepared: 0,
     declined: 0,

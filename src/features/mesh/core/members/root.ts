@@ -1,14 +1,15 @@
 /**
  * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations, each as a
  * `RootOperation`. It also runs *surveys*, which are member queries: it forwards each to every node, and merges the answers. Its
- * `Census` records each sector's size. It holds no state about individual members, so a new root needs no handover. It is a state
+ * `Census` records each sector's size. The sectors repeat what it knows of their members, so a new root needs no handover. It is a state
  * machine without I/O, whose inputs and effects are described in `machines.ts`.
  */
 import { Downlinks, earliest } from './connections.ts';
 import { Census } from './health.ts';
 import { chunks, LINK_TIMEOUT_MS } from './link.ts';
-import type { Machine, MachineOptions, RootEffect, RootInput } from './machines.ts';
+import type { Machine, RootEffect, RootInput, RootOptions } from './machines.ts';
 import type { SectorToRoot } from './messages.ts';
+import { findAway, NO_NAMES, Presence } from './presence.ts';
 import { type RootContext, RootOperation } from './root-operation.ts';
 import type { MemberInfo, SurveyAnswer } from './types.ts';
 
@@ -20,7 +21,8 @@ interface Survey {
 }
 
 export class Root implements Machine<RootInput, RootEffect> {
-  readonly #options: MachineOptions;
+  readonly #options: RootOptions;
+  readonly #presence = new Map<string, Presence>();
   readonly #context: RootContext;
   readonly #operations = new Map<string, RootOperation>();
   readonly #surveys = new Map<number, Survey>();
@@ -37,12 +39,13 @@ export class Root implements Machine<RootInput, RootEffect> {
   #effects: RootEffect[] = [];
 
   /** `onlyNode` is set for a root that is embedded in that node's coordinator. */
-  constructor(options: MachineOptions, onlyNode?: string) {
+  constructor(options: RootOptions, onlyNode?: string) {
     this.#options = options;
     const sectors: RootContext['sectors'] = new Downlinks(options, {
       up: (node) => this.#connect(node),
       down: (node, now) => {
         this.#context.census.disconnect(node, now);
+        this.#presence.delete(node);
         for (const operation of this.#operations.values()) operation.disconnect(node);
         for (const [query, { caller }] of this.#surveys) if (caller === node) this.#surveys.delete(query);
       },
@@ -54,6 +57,8 @@ export class Root implements Machine<RootInput, RootEffect> {
       census: new Census(),
       storeMs: 0,
       extraMs: 0,
+      enrolled: (selection) => options.enrolled?.(selection) ?? [],
+      presentOn: (node) => this.#presence.get(node)?.snapshot() ?? NO_NAMES,
       nodes: () => [...new Set([...sectors.links.keys(), ...(this.#liveNodes ?? [])])].toSorted(),
       isGone: (node, now) => !sectors.links.has(node) && now >= (this.#awaited.get(node) ?? this.#startupUntil ?? now),
       emit: (effect) => this.#effects.push(effect),
@@ -100,7 +105,13 @@ export class Root implements Machine<RootInput, RootEffect> {
         sectors.send(caller, { type: 'members', query, members, isLast: false });
       const lost = asked.health === true ? census.unreachable((node) => answers.get(node)?.isComplete === true) : [];
       const health = [...[...answers.values()].flatMap((answer) => answer.sectors ?? []), ...lost];
-      sectors.send(caller, { type: 'members', query, members: [], sectors: health, isLast: true });
+      const away =
+        asked.away &&
+        findAway(
+          this.#context.enrolled(asked.away),
+          Array.from(answers.keys(), (node) => this.#context.presentOn(node)),
+        );
+      sectors.send(caller, { type: 'members', query, members: [], sectors: health, ...(away && { away }), isLast: true });
       this.#surveys.delete(key);
     }
     const effects = this.#effects;
@@ -116,6 +127,7 @@ export class Root implements Machine<RootInput, RootEffect> {
 
   /** Brings a node that has just connected up to date with the operations and surveys in progress. */
   #connect(node: string): void {
+    this.#presence.set(node, new Presence());
     for (const operation of this.#operations.values()) operation.syncSector(node);
     for (const [query, { asked, answers }] of this.#surveys) {
       if (answers.get(node)?.isComplete !== false) continue;
@@ -138,6 +150,9 @@ export class Root implements Machine<RootInput, RootEffect> {
         return this.#operations.get(message.id)?.cancel(message.reason);
       case 'unfinished':
         return this.#operation(message.id, now).noteUnfinished(node, message.run);
+      case 'present':
+      case 'departed':
+        return this.#presence.get(node)!.apply(message);
       case 'census':
         return this.#context.census.record(node, message.members, message.known, now);
       case 'survey': {

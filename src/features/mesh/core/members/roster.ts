@@ -41,6 +41,15 @@ export interface Member {
   faults: number;
   readonly cluster: Cluster;
   quarantine: Quarantine | null;
+  /** For each action, the latest operation that it may have committed since it joined. Deliveries do not count. */
+  lastCommits: (Commit | undefined)[] | null;
+}
+
+export interface Commit {
+  /** The operation's id, or '' if the member's outcome is unknown. */
+  readonly id: string;
+  /** T, on the root's clock. */
+  readonly at: number;
 }
 
 export function isQuarantined(member: Member): boolean {
@@ -83,12 +92,23 @@ export class Roster {
   /** The logarithm of the safety ratio of each `durationGroup`. It tracks the `TAU` quantile of log(measured / usual). */
   readonly #safetyRatios = new Map<string, { logRatio: number; samples: number }>();
 
+  #names: ReadonlySet<string> | null = null;
+
   constructor(node = 'local') {
     this.clusters = new Clusters(node);
   }
 
   get size(): number {
     return this.#members.size;
+  }
+
+  /** The names of the connected members. It returns the same set until one joins or leaves. */
+  names(): ReadonlySet<string> {
+    return (this.#names ??= new Set(this.#members.keys()));
+  }
+
+  isConnected(member: Member): boolean {
+    return this.#members.get(member.name) === member;
   }
 
   snapshot(now: number): SectorRecord {
@@ -120,7 +140,19 @@ export class Roster {
     const [quarantine = null, openUntil] = [this.#quarantines.get(name), this.#tripped.get(name)];
     const cluster = this.clusters.clusterForNewMember(host, pool, openUntil ?? null);
     if (this.#tripped.delete(name)) cluster.restore(openUntil!);
-    const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine };
+    const member = {
+      name,
+      host,
+      actions,
+      labels,
+      measuredMs,
+      declaredMs: prepareMs,
+      faults: 0,
+      cluster,
+      quarantine,
+      lastCommits: null,
+    };
+    this.#names = null;
     cluster.members.push(member);
     this.#members.set(name, member);
     this.#lost.delete(name);
@@ -133,6 +165,7 @@ export class Roster {
     if (member?.host !== host) return false;
     if (member.cluster.openUntil !== null) this.#tripped.set(name, member.cluster.openUntil);
     this.clusters.remove(member);
+    this.#names = null;
     return this.#members.delete(name);
   }
 
@@ -214,10 +247,13 @@ export class Roster {
     return { name: sector.name, reachable: true, ...counts, breaker: sector.state(now), trippedClusters };
   }
 
-  select({ action, members, labels = NO_LABELS }: MemberSelection): Member[] {
+  select({ action, members, labels = NO_LABELS, except }: MemberSelection): Member[] {
+    const excepted = new Set(except);
+    if (excepted.has(this.clusters.sector.name)) return [];
     const requiredLabels = Object.entries(labels);
     return this.#resolveTargets(members).filter(
       (member) =>
+        !excepted.has(member.name) &&
         (action === undefined || member.actions.includes(action)) &&
         requiredLabels.every(([key, value]) => member.labels[key] === value),
     );

@@ -18,6 +18,7 @@ import {
   type HostToSector,
   type Offer,
   type Plan,
+  type Prepare,
   type RemoteDelays,
   type Resumed,
   type RootToSector,
@@ -25,8 +26,9 @@ import {
   type SectorToRoot,
   VOTE_INTERVAL_MS,
 } from './messages.ts';
+import type { Names } from './presence.ts';
 import { countOutcomes, isException } from './result.ts';
-import { isQuarantined, type Member, type Roster } from './roster.ts';
+import { type Commit, isQuarantined, type Member, type Roster } from './roster.ts';
 import type { SectorStore } from './sector-store.ts';
 import type { MemberResult, RemotePath } from './types.ts';
 
@@ -36,6 +38,8 @@ const REPORT_GRACE_MS = 30_000;
 const RETENTION_MS = 600_000;
 /** The delays of remote members are rounded up to this, so that a vote does not grow with the number of connections. */
 const DELAY_GRAIN_MS = 10;
+/** A delivery has ample time before an action whose T is further away than this. */
+const DISTANT_MS = 300_000;
 
 export type RootLink = Uplink<SectorToRoot, RootToSector>;
 
@@ -45,6 +49,7 @@ export interface Sector {
   /** The hosts whose members are remote. */
   readonly remotePaths: Map<string, RemotePath>;
   readonly redactReason: CoordinatorOptions['redactReason'];
+  readonly holds: CoordinatorOptions['holds'];
   readonly store: SectorStore;
   readonly hosts: Downlinks<SectorToHost>;
   readonly emit: (effect: CoordinatorEffect) => void;
@@ -67,6 +72,8 @@ export class SectorRun {
   /** The link over which the invitation came. */
   readonly via: RootLink;
   readonly offer: Offer;
+  /** The members that were connected at the invitation, if the root asked for them. */
+  readonly present: Names | undefined;
   /** When the coordinator drops this operation even without a release. */
   forgetAt: number;
   readonly #sector: Sector;
@@ -78,7 +85,11 @@ export class SectorRun {
   readonly #calls: { readonly cluster: Cluster; readonly isFault: boolean }[] = [];
   /** The offset of the first root's clock, and when it was measured (`at`). A later root also sends its times on that clock. */
   #origin: ClockEstimate & { readonly at: number };
-  #plan: { readonly commitTimeoutMs: number } | undefined;
+  #plan: Pick<Prepare, 'commitTimeoutMs' | 'at'> | undefined;
+  /** By host, the `prepare` messages that wait for the delivery of a current value. */
+  readonly #held = new Map<string, Prepare>();
+  readonly #isDelivery: boolean;
+  #commit: Commit | undefined;
   #isDecided = false;
   #giveUpAt = Infinity;
   #hasNewVotes = false;
@@ -86,7 +97,9 @@ export class SectorRun {
   #decisionLateMs = 0;
 
   constructor(sector: Sector, via: RootLink, invite: Extract<RootToSector, { type: 'invite' }>, now: number) {
-    const { run, id, selection, obeysBreakers = false } = invite;
+    const { run, id, selection, obeysBreakers = false, required } = invite;
+    this.present = invite.wantsPresence === true ? sector.roster.names() : undefined;
+    this.#isDelivery = invite.isDelivery ?? false;
     this.#origin = { ...via.link.clock(now), at: now };
     this.#sector = sector;
     this.via = via;
@@ -134,6 +147,11 @@ export class SectorRun {
     const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !requestedNames.has(name)).length;
     const quarantined = matching.length === invited.length ? 0 : countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
+    const admitted = new Set(required && invited);
+    const excluded = required && [
+      ...sector.roster.select({ ...required, action: this.#action }).filter(isQuarantined),
+      ...healthy.filter((member) => !admitted.has(member)),
+    ];
     this.offer = {
       type: 'offer',
       run,
@@ -144,6 +162,7 @@ export class SectorRun {
       leadMs,
       downMs,
       health,
+      ...(excluded && { excluded: excluded.map(({ name }) => name) }),
       ...(remoteMs !== undefined && { remoteMs }),
     };
   }
@@ -162,21 +181,28 @@ export class SectorRun {
     const { run, payload, commitTimeoutMs } = plan;
     if (plan.isResumed !== true) this.#origin = { ...this.via.link.clock(now), at: now };
     const clock = this.#origin;
-    this.#plan = { commitTimeoutMs };
     const expiresAt = plan.expiresAt - clock.offsetMs;
     const at = plan.at === null ? null : plan.at - clock.offsetMs;
+    this.#plan = { commitTimeoutMs, at };
     const common = { type: 'prepare', run, id: this.id, action: this.#action, payload, at, expiresAt, commitTimeoutMs } as const;
     this.forgetAt = expiresAt + RETENTION_MS;
     for (const [host, group] of this.#incompleteGroups()) {
       const link = this.#sector.hosts.links.get(host)!;
-      link.send({
+      this.#held.set(host, {
         ...common,
         members: group.members.map((member) => member.name),
         leadsMs: this.#sector.roster.leadsMs(group.members, this.#action),
-        readyBy: plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
+        // With a fixed T, a root of version 0.4.0 asks for the votes only just in time.
+        readyBy: at !== null ? now : plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
         ...(group.remote !== undefined && { remote: group.remote }),
       });
     }
+    this.#sendPrepares();
+  }
+
+  busyMembers(action: string, now: number): Member[] {
+    if (action !== this.#action || this.#plan === undefined || (this.#plan.at ?? now) > now + DISTANT_MS) return [];
+    return this.#incompleteGroups().flatMap(([host, { members }]) => (this.#held.has(host) ? [] : members));
   }
 
   /** Forwards the decision to the hosts, and notes that this root waits for the report. */
@@ -198,6 +224,12 @@ export class SectorRun {
     const mayCommit = decision.decision === 'commit';
     this.#giveUpAt = (mayCommit ? Math.max(now, at ?? now) + plan.commitTimeoutMs : now) + REPORT_GRACE_MS;
     this.forgetAt = this.#giveUpAt + RETENTION_MS;
+    if (mayCommit) this.#commit = { id: this.id, at: decision.at! };
+    for (const host of this.#held.keys()) {
+      const why = mayCommit ? 'its process was still getting the current value' : reason;
+      this.#fillMissingResults(this.#groups.get(host)!, mayCommit ? 'missed' : 'aborted', why);
+    }
+    this.#held.clear();
     const message = { type: 'decide', run: this.offer.run, decision: decision.decision, at, boundMs, reason, timedOut } as const;
     for (const [host, group] of this.#incompleteGroups()) {
       group.mayCommit = mayCommit;
@@ -230,7 +262,9 @@ export class SectorRun {
       if (member?.name !== result.name || (result.outcome === 'committed' && !group.mayCommit)) return false;
       const { name, fault: _fault, ...rest } = result;
       group.results.push({ name, ...rest, node: this.#sector.node });
-      this.#observe(member, result, now);
+      if (!this.#isDelivery) this.#noteCommit(member, result);
+      // A bad current value must not get a member quarantined, and so keep the corrected one from it.
+      if (!this.#isDelivery || result.conflict !== undefined) this.#observe(member, result, now);
     }
     if (group.results.length === group.members.length)
       group.committed = group.results.filter(({ outcome }) => outcome === 'committed').length;
@@ -240,6 +274,7 @@ export class SectorRun {
   loseHost(host: string): void {
     const group = this.#groups.get(host);
     if (group === undefined) return;
+    this.#held.delete(host);
     if (group.results.length < group.members.length) group.committed = 0;
     if (group.mayCommit) this.#fillMissingResults(group, 'unknown', 'its process did not report');
     else this.#fillMissingResults(group, 'missed', 'its process was disconnected');
@@ -253,6 +288,7 @@ export class SectorRun {
 
   poll(now: number): void {
     const { run, invited, remoteMs } = this.offer;
+    this.#sendPrepares();
     if (now >= this.#giveUpAt) {
       this.#giveUpAt = Infinity;
       for (const host of this.#groups.keys()) this.loseHost(host);
@@ -302,6 +338,25 @@ export class SectorRun {
 
   wakeAt(): number {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
+  }
+
+  #sendPrepares(): void {
+    const { hosts, roster, holds } = this.#sector;
+    for (const [host, prepare] of this.#held) {
+      const { members } = this.#groups.get(host)!;
+      const isHeld = (some: readonly Member[]): boolean => holds?.(this.#action, some) === true;
+      // A member that has left gets no delivery. Finding those is the slower check, so it comes last.
+      if (!this.#isDelivery && isHeld(members) && isHeld(members.filter((member) => roster.isConnected(member)))) continue;
+      this.#held.delete(host);
+      hosts.send(host, prepare);
+    }
+  }
+
+  #noteCommit(member: Member, { outcome }: HostResult): void {
+    if (this.#commit === undefined || (outcome !== 'committed' && outcome !== 'unknown')) return;
+    const index = member.actions.indexOf(this.#action);
+    member.lastCommits ??= member.actions.map(() => undefined);
+    member.lastCommits[index] = outcome === 'committed' ? this.#commit : { id: '', at: this.#commit.at };
   }
 
   /**

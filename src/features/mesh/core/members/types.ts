@@ -33,6 +33,33 @@ export interface MemberSelection {
   readonly members?: readonly string[];
   /** Labels that the member must have, with these values. */
   readonly labels?: Readonly<Record<string, string>>;
+  /** Names of members or sectors to leave out. Version 0.4.0 ignores it. */
+  readonly except?: readonly string[];
+}
+
+/** The members that a caller has chosen. In a cascade, each phase selects a part of them. */
+export type MemberScope = Pick<MemberSelection, 'members' | 'labels'>;
+
+/** Selects enrolled members by what they last declared. `contract` may be among their actions or their offers. */
+export interface EnrolledSelection extends MemberScope {
+  readonly action?: string;
+  readonly offer?: string;
+  readonly contract?: string;
+  readonly capability?: string;
+}
+
+/** An action that was started with `keep`, and that a member gets when it joins. */
+export interface CurrentValueInfo {
+  /** The id of the action. */
+  readonly id: string;
+  /** The type of its contract. */
+  readonly type: string;
+  /** Its target time, in milliseconds since the epoch. */
+  readonly since: number;
+  /** The names that it is limited to. */
+  readonly members?: readonly string[];
+  /** The labels that it is limited to. */
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 /** A member of the mesh, with its measured latencies. */
@@ -178,6 +205,10 @@ export interface MeshHealth {
   readonly sectors: readonly SectorHealthReport[];
   /** The conflicts that have not been healed, the most urgent first. */
   readonly conflicts: readonly MemberConflict[];
+  /** The enrolled members that are not connected, ordered by name. Version 0.4.0 omits this and `current`. */
+  readonly away?: readonly string[];
+  /** The current values, without their payloads. */
+  readonly current?: readonly CurrentValueInfo[];
 }
 
 /**
@@ -198,6 +229,10 @@ export interface SurveyRequest {
   readonly grouped?: boolean;
   /** The node that the selected remote members are joining. Every other node disconnects them, and none lists them. */
   readonly claimedBy?: string;
+  /** Lists only the active leads, and two other active members of each sector. */
+  readonly outline?: boolean;
+  /** Asks the root which of these enrolled members are not connected. */
+  readonly away?: EnrolledSelection;
 }
 
 /**
@@ -217,6 +252,7 @@ export interface SurveyAnswer {
   readonly members: readonly MemberInfo[];
   /** Sector health. After a `heal`, `absent` lists only the members that were healed. */
   readonly sectors?: readonly SectorHealthReport[] | undefined;
+  readonly away?: readonly string[] | undefined;
 }
 
 /** A request for an operation. The caller has validated it. */
@@ -243,6 +279,16 @@ export interface ActRequest extends MemberSelection {
   readonly approvedBy?: string;
   /** With `exceptions`, members that followed the decision in time are only counted, not listed. */
   readonly outcomes?: 'all' | 'exceptions';
+  /** If present, the result names the enrolled members in it that are away. */
+  readonly scope?: MemberScope;
+  /** Counts every enrolled member of `scope` as invited. */
+  readonly requireAll?: boolean;
+  /** Whether the action is proposed as the current value. False in the earlier phases of a cascade that is to be kept. */
+  readonly keep?: boolean;
+  /** Whether it delivers a current value. Newer actions wait for it, and a failure does not count against the member. */
+  readonly isDelivery?: boolean;
+  /** Waits for every member until the time limit, even if the quorum does not need it. */
+  readonly waitsForAll?: boolean;
 }
 
 /**
@@ -320,6 +366,10 @@ export interface ActResult {
    * listed.
    */
   readonly unreachable: readonly string[];
+  /** The enrolled members that were not connected. */
+  readonly away?: readonly string[];
+  /** With `keep`, whether the action has become the current value. */
+  readonly kept?: boolean;
   /** Each member's outcome. */
   readonly members: readonly MemberResult[];
 }
@@ -336,6 +386,8 @@ export interface BeginRecord {
   readonly sectors: readonly { readonly node: string; readonly invited: number }[];
   /** Requested names that no active member has. */
   readonly absent: readonly string[];
+  readonly away?: readonly string[];
+  readonly keep?: boolean;
   readonly quarantined: number;
   readonly unreachable: readonly string[];
   readonly outcomes?: 'all' | 'exceptions';
@@ -343,7 +395,9 @@ export interface BeginRecord {
    * The options that a new root needs to finish the vote if the first root fails. Without them, the new root aborts the
    * operation.
    */
-  readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy'> & { readonly askedAt: number };
+  readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy' | 'waitsForAll'> & {
+    readonly askedAt: number;
+  };
 }
 
 /** The root's decision. It is stored before it is sent to any member. */

@@ -56,6 +56,7 @@ const ACTIONS = [
   'members',
   'token',
   'act',
+  'clear',
   'gather',
   'revoke',
 ];
@@ -75,6 +76,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       if (first === undefined)
         throw failure('usage', 'revoke needs a name, a public key or a token', 'skein mesh members --json');
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
+    case 'clear':
+      if (words.length !== 1) throw failure('usage', 'clear needs one contract', 'skein mesh members');
+      return (await import('../members.ts')).clearValues(first!, flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);
     case 'act':

@@ -1,11 +1,13 @@
 /** The mesh of a running fleet: its totals, the forms that send its members a text, and a live table of the slowest members. */
 import {
   Badge,
+  Clipped,
   type Column,
   endpoint,
   escapeInvisible,
   formatInteger,
   link,
+  Notice,
   Panel,
   path,
   type Schema,
@@ -56,6 +58,23 @@ const COLUMNS: readonly Column<Member>[] = [
   { title: 'Labels', kind: 'optional', cell: ({ labels }) => names(Object.entries(labels).map((pair) => pair.join('='))) },
 ];
 
+const NAMES_CHARS = 200;
+
+const VALUE_COLUMNS: readonly Column<Schema<'CurrentValue'>>[] = [
+  { title: 'Contract', cell: ({ type }) => names([type]) },
+  {
+    title: 'For',
+    cell: ({ members = [], labels = {} }) => (
+      <Clipped
+        text={[...members, ...Object.entries(labels).map((pair) => pair.join('='))].join(', ') || 'all members'}
+        chars={NAMES_CHARS}
+      />
+    ),
+  },
+  { title: 'Since', cell: ({ since }) => new Date(since).toLocaleString() },
+  { title: 'Action', kind: 'optional', cell: ({ id }) => names([id]) },
+];
+
 export function Members({ fleets }: { readonly fleets: readonly string[] }): View {
   const { fleet = fleets[0]!, order = 'slowest', state, q } = useQuery();
   const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet, order, state, q }), { pace: 'live' });
@@ -86,8 +105,9 @@ export function Members({ fleets }: { readonly fleets: readonly string[] }): Vie
 /** The sectors count only the acting and joined members. A failure to load them shows in the table, which asks the same fleet. */
 function Totals({ fleet }: { readonly fleet: string }): View | null {
   const health = useLive(endpoint('/fleets/{fleet}/mesh', { fleet })).data;
-  if (health === undefined || health.sectors.every(({ members, lost }) => members + lost === 0)) return null;
-  const { mode, members, active, sectors } = health;
+  if (health === undefined) return null;
+  const { mode, members, active, sectors, away = [], current = [] } = health;
+  if (members + away.length + current.length === 0) return null;
   const alarm = (label: string, count: number): Stat => ({
     label,
     value: formatInteger(count),
@@ -95,14 +115,28 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
   });
   const sum = (field: 'quarantined' | 'lost'): number => sectors.reduce((total, sector) => total + sector[field], 0);
   return (
-    <Stats
-      items={[
-        { label: 'Mode', value: mode },
-        { label: 'Active', value: formatInteger(active), note: `of ${formatInteger(members)} acting or joined` },
-        alarm('Quarantined', sum('quarantined')),
-        alarm('Lost in 10 min', sum('lost')),
-        alarm('Unreachable sectors', sectors.filter(({ reachable }) => !reachable).length),
-      ]}
-    />
+    <>
+      <Stats
+        items={[
+          { label: 'Mode', value: mode },
+          { label: 'Active', value: formatInteger(active), note: `of ${formatInteger(members)} acting or joined` },
+          alarm('Quarantined', sum('quarantined')),
+          alarm('Lost in 10 min', sum('lost')),
+          alarm('Unreachable sectors', sectors.filter(({ reachable }) => !reachable).length),
+        ]}
+      />
+      {away.length > 0 && (
+        <Notice tone="bad">
+          <span>
+            Enrolled, but not connected ({formatInteger(away.length)}): <Clipped text={away.join(', ')} chars={NAMES_CHARS} />
+          </span>
+        </Notice>
+      )}
+      {current.length > 0 && (
+        <Panel title="Current values">
+          <Table label="Current values" columns={VALUE_COLUMNS} rows={current} />
+        </Panel>
+      )}
+    </>
   );
 }

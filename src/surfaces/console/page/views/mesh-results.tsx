@@ -25,8 +25,18 @@ interface Group {
 
 const TEXT_CHARS = 600;
 const NAMES_CHARS = 120;
+const AWAY = 'Enrolled, but not connected';
 
-export function askResult({ reached, invited, answered, groups, failures, unanswered, durationMs }: Result<'ask'>): View {
+export function askResult({
+  reached,
+  invited,
+  answered,
+  groups,
+  failures,
+  unanswered,
+  away = [],
+  durationMs,
+}: Result<'ask'>): View {
   const silence = reached ? 'Not needed for the quorum' : 'No answer when it ended. A longer time limit gives them more time';
   return (
     <>
@@ -34,7 +44,11 @@ export function askResult({ reached, invited, answered, groups, failures, unansw
         {formatInteger(answered)} of {plural(invited, 'member')} answered in {formatDuration(durationMs)}.
       </Notice>
       {groupTable('Answer', groups)}
-      {groupTable('Without an answer', [...groupFailures(failures), { value: silence, members: unanswered }])}
+      {groupTable('Without an answer', [
+        ...groupFailures(failures),
+        { value: silence, members: unanswered },
+        { value: AWAY, members: away },
+      ])}
     </>
   );
 }
@@ -51,6 +65,7 @@ export function broadcastResult(result: Result<'broadcast'>): View {
         ...groupFailures(failures),
         { value: 'No reply within the time limit. They may have received it', members: unanswered },
         { value: 'Quarantined, or behind a circuit breaker', members: unavailable },
+        { value: AWAY, members: result.away ?? [] },
         { value: 'They do not take broadcasts', members: unsupported },
       ])}
     </>
