@@ -23,7 +23,7 @@ class _BaseMember:
         self,
         url: str | Sequence[str],
         *,
-        token: Token,
+        token: Token | None = None,
         members: Sequence[str],
         key: KeyPath | None = None,
         labels: Mapping[str, str] | None = None,
@@ -51,7 +51,9 @@ class _BaseMember:
             raise ValueError("url and members must not be empty")
         if repeated := [name for name, count in Counter(members).items() if count > 1]:
             raise ValueError(f"members has the name {repeated[0]} twice")
-        if not isinstance(token, str) and not callable(token):
+        if token is None and key is None:
+            raise TypeError("token is required, unless key is one that a token has enrolled")
+        if not isinstance(token, str | None) and not callable(token):
             raise TypeError("token must be a string or a function")
         for name, function in {
             "prepare": prepare,

@@ -98,8 +98,8 @@ class Link:
     async def _run_session(self, url: str) -> tuple[MemberError, float]:
         """Returns why the connection has ended, and for how long it had members."""
         source = self._state.options.token
-        token, problem = (source, None) if isinstance(source, str) else await asyncio.shield(invoke(source))
-        if problem is None and not isinstance(token, str):
+        token, problem = await asyncio.shield(invoke(source)) if callable(source) else (source, None)
+        if callable(source) and problem is None and not isinstance(token, str):
             problem = TypeError("the token function must return a string")
         problem = problem or (await asyncio.shield(invoke(self._state.keys.reload)))[1]
         problem = problem or (await asyncio.shield(invoke(self._state.commits.reload)))[1]

@@ -30,7 +30,7 @@ _LEAVE_S = 2
 
 
 class Session:
-    def __init__(self, url: str, token: str, state: MemberState) -> None:
+    def __init__(self, url: str, token: str | None, state: MemberState) -> None:
         self.joined_at: float | None = None
         self.error: MemberError | None = None
         """Why the connection has ended."""
@@ -49,7 +49,8 @@ class Session:
         self._deadline = self._loop.call_later(_ADMISSION_S, self._end, "unavailable", f"no answer within {_ADMISSION_S} s")
         """Ends the admission at first, and then the lease."""
         key = state.keys.current
-        self._send({"type": "admit", "token": token, "keys": [*(signed["key"] for signed in key.rotations), key.public_key]})
+        keys = [*(signed["key"] for signed in key.rotations), key.public_key]
+        self._send({"type": "admit", **present(token=token), "keys": keys})
         self._connection = state.start(self._communicate())
 
     @property

@@ -26,7 +26,7 @@ _log = logging.getLogger("skein")
 @dataclass(frozen=True, repr=False)
 class MemberOptions:
     urls: list[str]
-    token: Token
+    token: Token | None
     join: Line
     prepare: Prepare | None
     commit: Conclude | None

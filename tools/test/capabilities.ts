@@ -25,6 +25,8 @@ const PATTERNS = {
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
+    'test/real/member-lifecycle',
+    'test/real/member-proxy',
     'test/real/python-member',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
     'examples/{incident,quorum-vote}/**',

@@ -8,7 +8,8 @@ import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
 import { isPlainObject } from '../../core/kernel/index.ts';
-import { findMemberSocket, fleetOfMemberToken, LINE_BYTES_MAX } from '../../features/fleet/index.ts';
+import { fleetOfMemberToken, LINE_BYTES_MAX } from '../../features/fleet/index.ts';
+import { findMemberSocket, listMemberFleets } from '../../features/fleet/mesh/socket.ts';
 import { isLoopback, refuseUpgrade } from '../../platform/index.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Access } from './access/index.ts';
@@ -185,23 +186,31 @@ class Relay {
    */
   #admit(home: string, data: Buffer): void {
     const line = parseJsonOrNull(data.toString());
-    if (!isPlainObject(line) || line['type'] !== 'admit' || typeof line['token'] !== 'string')
+    if (!isPlainObject(line) || line['type'] !== 'admit' || (line['token'] ?? line['keys']) === undefined)
       return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
-    const { keys = [] } = line;
+    const { token, keys = [] } = line;
     if (!Array.isArray(keys) || keys.length > KEYS_MAX || !keys.every((key) => typeof key === 'string' && key !== ''))
       return this.#refuse('invalid-line', `"keys" must be a list of at most ${KEYS_MAX} public keys`);
-    const name = fleetOfMemberToken(line['token']);
-    if (name === null) return this.#refuse('unauthenticated', 'the token is not a member token');
-    const refuse = (): void => this.#refuse('unavailable', `the fleet ${name} is not running on this node`);
+    let name = typeof token === 'string' ? fleetOfMemberToken(token) : null;
+    if (name === null && token !== undefined) return this.#refuse('unauthenticated', 'the token is not a member token');
+    const refuse = (): void => this.#refuse('unavailable', `the fleet ${name ?? 'of this key'} is not running on this node`);
     let fleet: Socket;
     try {
+      const names = name === null ? listMemberFleets(home) : [name];
+      if (names.length > 1)
+        return this.#refuse(
+          'unauthenticated',
+          'this server has several fleets: pass the token, which names one even if it has expired',
+        );
+      name = names[0] ?? null;
+      if (name === null) return refuse();
       fleet = this.#fleet = connect(findMemberSocket(home, name));
     } catch {
       return refuse();
     }
     fleet.on('error', () => fleet.destroy()).once('close', () => (this.#state === 'admitted' ? this.#close() : refuse()));
     fleet.on('data', (chunk: Buffer) => this.#toClient(chunk)).on('drain', () => this.#client.resume());
-    fleet.write(`${JSON.stringify({ type: 'admit', token: line['token'], keys: line['keys'] })}\n`);
+    fleet.write(`${JSON.stringify({ type: 'admit', token: token ?? 'none', keys: line['keys'] })}\n`);
   }
 
   #toFleet(data: Buffer): void {

@@ -82,7 +82,7 @@ export class KeyState {
   /** The enrolment to which a client with this token and these public keys lays claim. It has yet to prove that it has the key. */
   findEnrolment(token: string, keys: readonly string[]): Enrolment | undefined {
     const tokenHash = hashToken(token);
-    const own = keys.flatMap((key) => this.namesOf(key)).flatMap((name) => this.enrolmentOf(name) ?? []);
+    const own = [...new Set(keys)].flatMap((key) => this.namesOf(key)).flatMap((name) => this.enrolmentOf(name) ?? []);
     return own.find((enrolment) => enrolment.tokenHash === tokenHash) ?? own.at(-1) ?? this.enrolments.ofToken(token);
   }
 

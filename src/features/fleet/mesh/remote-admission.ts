@@ -18,13 +18,14 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** `keys` are the public keys that the client claims: its own, and those that were rotated to it. */
+/** `token` is `none` if there is none. `keys` are the public keys that the client claims: its own, and those that were rotated to it. */
 export interface Credentials {
   readonly token: string;
   readonly keys?: readonly string[];
 }
 
 const REFUSALS = {
+  missing: { code: 'unauthenticated', message: 'no token was given' },
   invalid: { code: 'unauthenticated', message: 'the token is invalid' },
   expired: { code: 'token-expired', message: 'the token has expired' },
 } as const;
@@ -52,15 +53,16 @@ export class Admission {
     if (typeof grant !== 'string') return new Admission(registry.state, grant, hashToken(token));
     await registry.refresh(); // another node may just have enrolled the key
     const enrolment = registry.state.findEnrolment(token, keys);
-    if (enrolment === undefined) return REFUSALS[grant];
+    const refusal = REFUSALS[token === 'none' ? 'missing' : grant];
+    if (enrolment === undefined) return { ...refusal, message: `${refusal.message}, and the key is not enrolled` };
     const admission = new Admission(registry.state, enrolment.grant, enrolment.tokenHash);
-    admission.#tokenRefusal = REFUSALS[grant];
+    admission.#tokenRefusal = refusal;
     return admission;
   }
 
   /** Takes note of a later check of the token. */
   update({ grant }: MemberTokenCheck): void {
-    if (typeof grant === 'string') this.#tokenRefusal = REFUSALS[grant];
+    if (typeof grant === 'string') this.#tokenRefusal ??= REFUSALS[grant];
   }
 
   /** Why the connection has to end now, or null. */
@@ -88,7 +90,7 @@ export class Admission {
         (name) => state.names.get(name)?.key !== key || state.enrolmentOf(name)?.grant.id !== grant.id,
       );
       if (stranger !== undefined)
-        return { ...refusal, message: `${refusal.message}, and has not enrolled this key as ${stranger}` };
+        return { ...refusal, message: `${refusal.message}, and this key is not enrolled as ${stranger}` };
     }
     const excess = findExcess(line, grant);
     if (excess !== null) return { code: 'forbidden', message: `the token does not allow ${excess}` };

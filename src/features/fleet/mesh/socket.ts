@@ -2,7 +2,7 @@
  * The Unix socket through which other processes join a fleet's mesh, and the file in the state directory that records its path.
  */
 import { createHash } from 'node:crypto';
-import { chmodSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, lstatSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { ensurePrivateDirectory } from '../../../runtime/embedded/control/server.ts';
@@ -12,6 +12,11 @@ const PATH_BYTES_MAX = 103; // the limit for a socket path on macOS; Linux allow
 
 export function socketPointer(home: string, fleet: string): string {
   return join(home, `members-${fleet}.path`);
+}
+
+/** The fleets that have recorded a socket in this state directory. */
+export function listMemberFleets(home: string): string[] {
+  return readdirSync(home).flatMap((file) => /^members-(.+)\.path$/.exec(file)?.[1] ?? []);
 }
 
 /** Returns the recorded socket path. Throws if no socket of this user is there. */

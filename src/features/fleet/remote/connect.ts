@@ -36,9 +36,8 @@ const aContract = is.rule('a contract, or its type such as app.intent.switch.v1'
 const RULES: OptionRules<ConnectMemberOptions> = {
   url: is.required((value, name) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
   // The rule does not print the value, which may be a secret.
-  token: is.required((value, name) =>
+  token: (value, name) =>
     typeof value === 'string' || typeof value === 'function' ? null : `"${name}" must be a string or a function`,
-  ),
   members: is.required(is.listOf(is.text, 1)),
   key: is.anything, // `SigningKey.open` checks it
   labels: is.recordOf(is.string),
@@ -64,6 +63,8 @@ export async function connectMember<
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   checkDeclaration('connectMember', options);
+  if (options.token === undefined && options.key === undefined)
+    throw new InvalidOptionError('connectMember: "token" is required, unless "key" is one that a token has enrolled');
   if (options.commit !== undefined && options.key === undefined)
     throw new InvalidOptionError(
       'connectMember: actions require "key", a file path or an object like localStorage: the ids of commits are stored beside it, so that none is repeated after a restart',
@@ -173,7 +174,7 @@ class RemoteMember implements ConnectedMember {
   /** Resolves with the reason why the connection ended, or with null if none was opened because the members have left. */
   async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
     const { token: source } = this.#state.options;
-    const token = typeof source === 'string' ? source : await source();
+    const token = typeof source === 'function' ? await source() : source;
     await Promise.all([this.#state.key.reload(), this.#state.commits.reload()]);
     if (this.#hasLeft) return null;
     const session = new Session(url, token, this.#state, onJoined);

@@ -46,7 +46,7 @@ export class Session {
   /** Ends the admission at first, and then the lease. */
   #deadline: ReturnType<typeof setTimeout>;
 
-  constructor(url: string, token: string, state: MemberState, onJoined: () => void) {
+  constructor(url: string, token: string | undefined, state: MemberState, onJoined: () => void) {
     this.#origin = new URL(url).origin;
     this.#state = state;
     this.#onJoined = onJoined;
@@ -67,7 +67,7 @@ export class Session {
     };
     socket.addEventListener('open', () => {
       hasOpened = true;
-      this.#send({ type: 'admit', token, keys: state.key.current.publicKeys });
+      socket.send(`${JSON.stringify({ type: 'admit', token, keys: state.key.current.publicKeys })}\n`);
     });
     socket.addEventListener('message', ({ data }) => this.#read(String(data)));
     socket.addEventListener('error', onClosed);

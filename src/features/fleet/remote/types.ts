@@ -31,9 +31,9 @@ export interface ConnectMemberOptions<
   readonly url: string | readonly string[];
   /**
    * A token from `createMemberToken`, or a function that is asked for one before each connection. Once it has enrolled the key, it
-   * need not be valid any more.
+   * may be expired or omitted.
    */
-  readonly token: string | (() => string | Promise<string>);
+  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** The names of the members, which the token must allow. A newer connection with one of them and the same key replaces this one. */
   readonly members: readonly string[];
   /**

@@ -48,7 +48,7 @@ test('an expired token enrols nothing, and its keys keep their names and contrac
   const keyless = await rawClient(api.origin);
   await keyless.admit(token);
   keyless.send({ type: 'join', members: ['kiosk-9'] });
-  expect((await keyless.next('error')).message).toBe('the token has expired, and has not enrolled this key as kiosk-9');
+  expect((await keyless.next('error')).message).toBe('the token has expired, and this key is not enrolled as kiosk-9');
   expect((await app.mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
   expect(errors).toEqual([]);
 
@@ -102,6 +102,23 @@ test('a key that was registered without a grant gets one when it joins, and keep
   onTestFinished(() => restored.close());
   await kiosk({ url: restored.origin });
   expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
+});
+
+test('an enrolled key needs no token, and naming it without having it admits nobody', async () => {
+  const { api, kiosk } = await start();
+  await expect(kiosk({ token: undefined })).rejects.toThrow('no token was given, and the key is not enrolled');
+  await (await kiosk()).joined.leave();
+  const { joined } = await kiosk({ token: undefined });
+  const client = await rawClient(api.origin);
+  client.send({ type: 'admit', keys: [joined.publicKey] });
+  await client.next('admitted');
+  client.send({ type: 'ping', sent: 0, roundTripMs: 1 });
+  await client.next('pong');
+  client.send({ type: 'join', members: ['kiosk-7'] });
+  expect((await client.next('error')).code).toBe('unauthenticated');
+  expect(joined.isConnected).toBe(true);
+  await opened(fleet({ name: 'other', agents: [idle] }), { home: api.home });
+  await expect(kiosk({ token: undefined })).rejects.toThrow('several fleets');
 });
 
 test('a grant is at least as long as its token', async () => {
