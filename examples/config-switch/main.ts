@@ -1,5 +1,7 @@
 /**
- * Four gateway processes switch their configuration at the same instant, and then refuse one that a gateway cannot use.
+ * Four gateway processes switch their configuration at the same instant, and then refuse one that a gateway cannot use. A fifth
+ * starts later, and gets the current configuration.
+ *
  * It needs no server. With SKEIN_STORE and SKEIN_NATS, the gateways join through the two nodes of a cluster instead.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -45,7 +47,7 @@ async function demonstrate(): Promise<number> {
   console.log(`Members: ${(await mesh.members()).map(({ name }) => name).join(', ')}`);
 
   console.log('\nSwitching to version 2. The gateways need between 10 and 500 ms to prepare.');
-  const switched = await mesh.act(Switch, { version: 2, upstream: 'green' }, { quorum: 1, marginMs: MARGIN_MS });
+  const switched = await mesh.act(Switch, { version: 2, upstream: 'green' }, { keep: true, marginMs: MARGIN_MS });
   show(switched);
   const committed = gateways.filter(({ name }) =>
     switched.members.some((one) => one.name === name && one.outcome === 'committed'),
@@ -56,11 +58,17 @@ async function demonstrate(): Promise<number> {
   console.log(`By their own logs, ${times.length} gateways switched${spread}.`);
 
   console.log('\nSwitching to version 3, whose upstream one gateway cannot reach.');
-  const refused = await mesh.act(Switch, { version: 3, upstream: 'canary' }, { quorum: 1, marginMs: MARGIN_MS });
+  const refused = await mesh.act(Switch, { version: 3, upstream: 'canary' }, { keep: true, marginMs: MARGIN_MS });
   show(refused);
   const strays = gateways.filter((gateway) => gateway.lines.some((line) => line.startsWith('switched to version 3')));
   console.log(`By their own logs, ${strays.length} gateways switched.`);
-  return switched.decision === 'commit' && refused.decision === 'abort' && strays.length === 0 ? 0 : 1;
+  if (switched.kept !== true || refused.decision !== 'abort' || strays.length > 0) return 1;
+
+  console.log('\nStarting gateway-5, which has missed both.');
+  const late = start('./gateway.ts', ['gateway-5', homes.at(-1)!, '10', 'green', 'canary']);
+  const [, version] = await late.waitFor(/^switched to version (\d+)/);
+  console.log(`By its own log, it switched to version ${version}.`);
+  return version === '2' ? 0 : 1;
 }
 
 function show({ decision, counts, members }: ActResult): void {

@@ -12,10 +12,11 @@ async function demonstrate(variables = {}) {
   const { PATH, TMPDIR, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, TMPDIR, NODE_COMPILE_CACHE, ...variables };
   const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', MAIN], { env });
-  const [members, switched, refused] = stdout.split('\n\n');
+  const [members, switched, refused, late] = stdout.split('\n\n');
   expect(switched).toContain('Decision: commit');
   expect(switched).toContain(`${switched.match(/gateway-\d: committed/g)?.length ?? 0} gateways switched`);
   expect(refused).toMatch(/Decision: abort\. 0 of [^]*gateway-4: failed \(.*canary is unreachable[^]* 0 gateways switched/);
+  expect(late).toContain('it switched to version 2');
   return members;
 }
 

@@ -1,7 +1,9 @@
 // A fleet's mesh and its people in a real browser. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Ask, Broadcast, joinMesh } from '../../../src/index.ts';
+import { SAFE, Switch } from '../../features/fleet/mesh/meshes.ts';
 import { office, Price, Vote } from '../../features/fleet/mesh/people.ts';
+import { LONG_LEASE, remote } from '../../features/fleet/mesh/remote-members.ts';
 import { startApi } from '../http/fixture.ts';
 import { MARKUP } from '../http/inbox-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
@@ -104,5 +106,15 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await ui.page.fill('dialog textarea', 'no broom');
     await ui.press('Decline');
     expect(await task).toMatchObject({ outcome: 'failed', error: expect.stringContaining('ada declined: no broom') });
+  });
+
+  it('that are away are named beside the current values', async () => {
+    const { token } = await app.createMemberToken({ members: ['kiosk'], ...LONG_LEASE });
+    const { joined } = await remote({ url: api.origin, token, members: ['kiosk'], actions: [Switch], commit() {} });
+    await app.mesh.act(Switch, { version: 1 }, { ...SAFE, keep: true });
+    await joined.leave();
+    await ui.goto('/mesh');
+    await ui.see('Enrolled, but not connected (1): kiosk', '.view');
+    await ui.see(/switch\.v1\s+all members/, '[aria-label="Current values"] tbody');
   });
 });

@@ -163,7 +163,13 @@ const GATHER: Flags = {
 
 const TOKEN: Flags = {
   contract: { type: 'string', multiple: true, value: 'NAME', help: 'token: allow only this contract' },
-  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: its lifetime, at most 366 days', default: '1d' },
+  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: how long it enrols keys, at most 366 days', default: '1d' },
+  grant: {
+    type: 'string',
+    value: 'TIME',
+    accepts: DELAY,
+    help: 'token: how long those keys are admitted, if longer than `--ttl`',
+  },
   lease: {
     type: 'string',
     value: 'TIME',

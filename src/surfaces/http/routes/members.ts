@@ -59,6 +59,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
         contracts: Type.Optional(Type.Array(ContractName, { minItems: 1 })),
         labels: Type.Optional(Labels),
         ttlMs: Type.Optional(Type.Integer({ description: 'At most 366 days. Default: a day' })),
+        grantMs: Type.Optional(Type.Integer({ description: 'How long the keys that it enrols are admitted. Default: ttlMs' })),
         leaseMs: Type.Optional(Type.Integer({ description: '1,000 to 60,000. Default: 5,000' })),
       },
       closed,
@@ -67,6 +68,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       id: Type.String({ description: 'Names the token for a revocation' }),
       token: Type.String(),
       expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }),
+      grantExpiresAt: Type.Optional(Type.Integer({ description: 'Present if grantMs was given' })),
     }),
     handle: async ({ context, params, body, signal }) =>
       askFleet<MemberToken>(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
