@@ -1,7 +1,7 @@
 /**
  * Members in three processes join a three-node cluster over WebSockets, with keys. `BENCH_CONNECTIONS` of the `BENCH_MEMBERS` have a
  * connection of their own, and the rest are multiplexed. Commit times come from the members' logs, on the machine's monotonic clock.
- * Needs PostgreSQL and `nats-server`.
+ * Needs PostgreSQL and `nats-server`. `BENCH_ONLY=cascade` measures only the cascades, after the same actions.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -40,6 +40,8 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
     const later = await repeat(ROUNDS, () => act(cluster));
     const parallel = await repeat(ROUNDS, () => cascade(cluster, 'parallel'));
     const wave = await repeat(ROUNDS, () => cascade(cluster, 'wave'));
+    const cascades = [p95('Parallel', parallel), p95('Wave', wave)];
+    if (process.env.BENCH_ONLY === 'cascade') return cascades;
     const gathers = await repeat(2 * ROUNDS, (round) => order(cluster.caller, 'gather', round));
     const atQuorum = gathers.filter(({ reached, invited }) => reached && invited === MEMBERS).length;
     const recoveryMs = await recover(cluster);
@@ -50,12 +52,6 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
       samples,
       target: { value },
     });
-    const p95 = (name: string, times: readonly number[]): Measurement => ({
-      name: `${name} cascade, until the last member commits: p95 of ${times.length}`,
-      unit: 'ms',
-      samples: [times.toSorted((a, b) => a - b)[Math.ceil(0.95 * times.length) - 1]!],
-      target: { value: 1000 },
-    });
     return [
       { name: 'Members with a connection of their own', unit: '', samples: [CONNECTIONS] },
       {
@@ -65,8 +61,7 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
       },
       share('Members inside the window in the first round', [firstRound], 95),
       share('Members inside the window in later rounds', later, 95),
-      p95('Parallel', parallel),
-      p95('Wave', wave),
+      ...cascades,
       share(`Gathers at quorum with 5 % of members failing, of ${gathers.length}`, [(100 * atQuorum) / gathers.length], 99),
       { name: 'Time of a gather', unit: 'ms', samples: gathers.map(({ durationMs }) => durationMs) },
       {
@@ -77,6 +72,15 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
       },
     ];
   });
+}
+
+function p95(name: string, times: readonly number[]): Measurement {
+  return {
+    name: `${name} cascade, until the last member commits: p95 of ${times.length}`,
+    unit: 'ms',
+    samples: [times.toSorted((a, b) => a - b)[Math.ceil(0.95 * times.length) - 1]!],
+    target: { value: 1000 },
+  };
 }
 
 /** Returns the percentage of all members that committed inside the window. */

@@ -62,6 +62,8 @@ export class ClusterMeshLink implements MeshLink {
   #starting: Promise<void> | null = null;
   #rootLease: RootLease | null = null;
   #root: RunningRoot | null = null;
+  /** The operation that finished last, which need not be read back for the ledger. */
+  #finished: { readonly id: string; readonly records: OperationRecords } | null = null;
   #prunedAt = -Infinity;
   #lastReported = '';
 
@@ -196,7 +198,10 @@ export class ClusterMeshLink implements MeshLink {
         const sector = this.#sectors().find((one) => one.name === name);
         if (sector !== undefined) this.#post(sector.session, { to: 'sector', frame });
       },
-      onFinished: () => void this.#record(),
+      onFinished: (id, records) => {
+        this.#finished = { id, records };
+        void this.#record();
+      },
     }));
     root.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
     for (const id of unfinished) root.handle({ type: 'recover', id });
@@ -226,9 +231,11 @@ export class ClusterMeshLink implements MeshLink {
   async #recordAndPrune(): Promise<void> {
     if (this.#root?.isRunning !== true) return;
     const { tables } = this.#started!;
+    const finished = this.#finished;
+    this.#finished = null;
     for (const id of await tables.unrecorded()) {
       // With nothing to write, `store` only reads the operation.
-      const records = await tables.store(id, {}, null);
+      const records = finished?.id === id ? finished.records : await tables.store(id, {}, null);
       // An operation gets three ledger entries: its begin, its decision and its result.
       for (const part of OPERATION_PARTS)
         await appendToLedger(

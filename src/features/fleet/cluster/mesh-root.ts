@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
+import { type Frame, type OperationRecords, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';
 import type { MeshLink } from '../mesh/link.ts';
@@ -19,7 +19,7 @@ export interface RootOptions {
   hasLease(): boolean;
   send(node: string, frame: Frame): void;
   /** Called when the result of an operation has been stored. */
-  onFinished(): void;
+  onFinished(id: string, stored: OperationRecords): void;
 }
 
 export class RunningRoot {
@@ -54,13 +54,16 @@ export class RunningRoot {
     if (!this.isRunning) return;
     if (effect.type === 'send') return this.#options.send(effect.node, effect.frame);
     const { id, records } = effect;
-    const storing = storeWithoutReasons(id, records, (kept) => this.#options.tables.store(id, kept, this.term));
+    const storing = storeWithoutReasons(id, records, async (kept) => {
+      const stored = await this.#options.tables.store(id, kept, this.term);
+      if (kept.result !== undefined) this.#options.onFinished(id, stored);
+      return stored;
+    });
     // An operation starts with a read, and must then know of every member that has enrolled.
     const isRead = Object.keys(records).length === 0;
     Promise.all([storing, isRead ? this.#options.registry.refreshEnrolled() : Promise.resolve()]).then(
       ([stored]) => {
         this.handle({ type: 'stored', id, records: stored });
-        if (records.result !== undefined) this.#options.onFinished();
       },
       (error: unknown) => this.handle({ type: 'store-failed', id, message: errorMessage(error) }),
     );

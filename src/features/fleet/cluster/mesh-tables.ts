@@ -58,7 +58,8 @@ const CLAIM = `
 
 /**
  * Stores the parts of an operation that are still missing. Unless the operation is local (the term, `$4`, is null), the writer
- * must be the current root. `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it.
+ * must be the current root. `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it. A
+ * result may be megabytes long, so it is returned only if it is not the one that was given.
  */
 const WRITE = `
   INSERT INTO skein.mesh_operation AS o
@@ -66,7 +67,7 @@ const WRITE = `
   WHERE $4 IS NULL OR EXISTS (SELECT FROM skein.mesh_root WHERE fleet = $1 AND session = $3 AND term = $4 FOR SHARE)
   ON CONFLICT (fleet, key) DO UPDATE SET
     ${[...OPERATION_PARTS, 'finished_at'].map((column) => `${column} = coalesce(o.${column}, excluded.${column})`).join(', ')}
-  RETURNING begin, decision, result`;
+  RETURNING begin, decision, nullif(result, $8) AS result`;
 
 type Row = Readonly<Record<(typeof OPERATION_PARTS)[number], string | null>>;
 
@@ -123,7 +124,7 @@ export class MeshTables {
     const values = [this.#fleet, operationKey(id), this.#session, term, this.#encode({ id }), ...parts];
     const [row] = await this.#database.query<Row>(WRITE, values);
     if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
-    return this.#decodeRecords(row);
+    return { ...(records.result && { result: records.result }), ...(await this.#decodeRecords(row)) };
   }
 
   values(): ValueStore {

@@ -16,7 +16,7 @@ import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult
 export type CascadeListing = readonly MeshMember[] | { readonly outline: readonly MeshMember[] };
 
 /** The fields of a phase's request that are not options of `act`. */
-export type PhaseFields = Pick<ActRequest, 'scope' | 'except' | 'keep'>;
+export type PhaseFields = Pick<ActRequest, 'scope' | 'except' | 'keep' | 'isPhase'>;
 
 interface CascadeMesh {
   act(options: ActOptions, fields: PhaseFields): Promise<ActResult>;
@@ -146,7 +146,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
       keep && phases.every(({ reached }) => reached) && (pick === all || remaining.every((member) => invited.has(member.name)));
     // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
     const selector = isRest ? {} : { members: members.length > 0 ? members : [key] };
-    const fields = { scope, ...(isRest && { except: [...listed, ...uncertain] }), ...(keep && { keep: isKept }) };
+    const fields = { scope, isPhase: true, ...(isRest && { except: [...listed, ...uncertain] }), ...(keep && { keep: isKept }) };
     // oxlint-disable-next-line no-await-in-loop -- one phase after the other
     const result = await mesh
       .act({ ...phaseOptions, ...commonOptions, ...selector, quorum, idempotencyKey: ids[index]! }, fields)

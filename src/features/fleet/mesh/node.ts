@@ -168,7 +168,7 @@ export class MeshNode implements Sector {
       enrolled: (selection) => this.enrolment.select(selection),
       refreshEnrolled: () => this.keys.registry.refresh(),
     });
-    await this.#refreshValues();
+    await this.#refreshValues().catch(() => this.#catchUp.wake());
     for (const { plan, acting } of definition.agents) {
       const isPlaced = Object.entries(acting?.placement ?? {}).every(
         ([key, value]) => link === undefined || link.labels[key] === value,
@@ -417,7 +417,8 @@ export class MeshNode implements Sector {
     if (keep) await this.#shareValues().catch(() => this.#catchUp.wake());
     else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action))
       this.warn(`the action ${id} was not kept, so a member that joins gets an older value of ${action}: set keep`);
-    return result;
+    // A repeated key may belong to an action that was not kept.
+    return keep ? { kept: false, ...result } : result;
   }
 
   async #refreshValues(): Promise<void> {

@@ -18,11 +18,13 @@ interface Watched {
 }
 
 export class VetoWatch {
+  /** The watches that have runs. They share a timer, because each of a node's connections has one. */
+  static readonly #active = new Set<VetoWatch>();
+  static #timer: NodeJS.Timeout | undefined;
   readonly #guard: MemberGuard;
   readonly #clock: MeshClock;
   readonly #onVeto: (run: string, names: readonly string[], reason: string) => void;
   readonly #runs = new Map<string, Watched>();
-  #timer: NodeJS.Timeout | undefined;
   #version = '';
 
   constructor(guard: MemberGuard, clock: MeshClock, onVeto: (run: string, names: readonly string[], reason: string) => void) {
@@ -33,9 +35,12 @@ export class VetoWatch {
 
   /** Starts watching these members. Checks them at once, and returns those without a veto. */
   add(run: string, task: MemberTask, names: readonly string[], until: number): string[] {
-    if (this.#timer === undefined) {
+    if (!VetoWatch.#active.has(this)) {
       this.#version = this.#guard.version();
-      this.#timer = setInterval(() => this.#poll(), POLL_MS);
+      VetoWatch.#active.add(this);
+      VetoWatch.#timer ??= setInterval(() => {
+        for (const watch of VetoWatch.#active) watch.#poll();
+      }, POLL_MS);
     }
     const watched: Watched = this.#runs.get(run) ?? { deed: task, names: new Set<string>(), until };
     this.#runs.set(run, watched);
@@ -70,14 +75,16 @@ export class VetoWatch {
   }
 
   close(): void {
-    clearInterval(this.#timer);
-    this.#timer = undefined;
     this.#runs.clear();
+    VetoWatch.#active.delete(this);
+    if (VetoWatch.#active.size > 0) return;
+    clearInterval(VetoWatch.#timer);
+    VetoWatch.#timer = undefined;
   }
 
   #poll(): void {
     for (const [run, { until, isNeeded }] of this.#runs)
-      if (until < this.#clock() || isNeeded?.() === false) this.#runs.delete(run);
+      if ((until < Infinity && until < this.#clock()) || isNeeded?.() === false) this.#runs.delete(run);
     if (this.#runs.size === 0) return this.close();
     const before = this.#version;
     this.#version = this.#guard.version();

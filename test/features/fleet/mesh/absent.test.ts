@@ -143,6 +143,7 @@ test('values follow their selectors, survive a restore, and can be cleared', asy
   expect(body).toMatchObject({ kept: true, away: ['eu-1'] });
   expect((await api.get('/fleets/edge/mesh')).body.current).toEqual([{ id: body.id, type: Switch.type, since: body.at }]);
   expect(JSON.parse((await command(home, 'mesh', 'clear', 'switch')).out).cleared).toEqual([body.id]);
+  expect((await api.post('/fleets/edge/mesh/clear', { contract: 'switch' })).body).toEqual({ cleared: [] });
   const late = await boot('late');
   await mesh.act(Switch, { version: 4 }, SAFE);
   expect(late.versions).toEqual([4]);

@@ -64,12 +64,12 @@ export class Ballot {
   readonly plan: Plan;
   /** When `verdict` may change without a new vote. */
   wakeAt: number = Infinity;
+  readonly openedAt: number;
   readonly #quorum: number;
   readonly #waitsForAll: boolean;
   readonly #approval: string;
   readonly #marginMs: number;
   readonly #forecast: Forecast;
-  readonly #openedAt: number;
   readonly #timeoutAt: number;
   readonly #driftMs: number;
   /** When the quorum was first met, if T is automatic. */
@@ -86,7 +86,7 @@ export class Ballot {
     this.#marginMs = marginMs;
     this.#waitsForAll = terms.waitsForAll ?? false;
     this.#forecast = forecast;
-    this.#openedAt = now;
+    this.openedAt = now;
     this.#timeoutAt = askedAt + (timeoutMs ?? TIMEOUT_MS + 2 * forecast.leadMs);
     this.#driftMs = 2 * driftMs((at ?? now) - now);
     // `votesBy` is when the votes should be at the root.
@@ -125,7 +125,7 @@ export class Ballot {
     if (!isMet) return now >= this.#timeoutAt ? abort(`${preparedText} within the time limit, and ${quorumText}`, true) : null;
     this.#metAt ??= now;
     const { isCold, leadMs } = this.#forecast;
-    const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.#openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
+    const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
     if (!this.#waitsForAll)
       this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
     if (pending > 0 && now < this.wakeAt) return null;

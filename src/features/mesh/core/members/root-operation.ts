@@ -416,7 +416,11 @@ export class RootOperation {
     const awaited = terms?.waitsForAll === true ? count.prepared : quorumSize(terms, count.invited);
     const needed = awaited - preparedLocally;
     const downMs = deliveryMs(this.#slowestDownMs(false), remote, needed, at === null);
-    return this.#ballot!.verdict(count, this.#reachMs(downMs), now + (this.#shiftMs ?? 0));
+    // Pings queue behind the reports of an earlier phase, and then overstate the delay for seconds. The vote has just crossed the
+    // same links in both directions, so it is a fresher bound.
+    const isBounded = this.#request?.request.isPhase === true && this.run === this.#ownRun;
+    const voteMs = isBounded ? now - this.#ballot!.openedAt : Infinity;
+    return this.#ballot!.verdict(count, this.#reachMs(Math.min(downMs, voteMs)), now + (this.#shiftMs ?? 0));
   }
 
   /** The time needed to store a decision and deliver it. */

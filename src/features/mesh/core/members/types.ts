@@ -287,6 +287,8 @@ export interface ActRequest extends MemberSelection {
   readonly keep?: boolean;
   /** Whether it delivers a current value. Newer actions wait for it, and a failure does not count against the member. */
   readonly isDelivery?: boolean;
+  /** Whether it is a phase of a cascade. Its decision is then given no more time to travel than its vote took. */
+  readonly isPhase?: boolean;
   /** Waits for every member until the time limit, even if the quorum does not need it. */
   readonly waitsForAll?: boolean;
 }
