@@ -4,9 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
+import { type Frame, type OperationRecords, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';
+import type { MeshLink } from '../mesh/link.ts';
 import type { MeshTables } from './mesh-tables.ts';
 import { storeWithoutReasons } from '../mesh/stored-reasons.ts';
 
@@ -14,10 +15,11 @@ export interface RootOptions {
   readonly term: number;
   readonly tables: MeshTables;
   readonly clock: MeshClock;
+  readonly registry: Pick<Parameters<MeshLink['start']>[0], 'enrolled' | 'refreshEnrolled'>;
   hasLease(): boolean;
   send(node: string, frame: Frame): void;
   /** Called when the result of an operation has been stored. */
-  onFinished(): void;
+  onFinished(id: string, stored: OperationRecords): void;
 }
 
 export class RunningRoot {
@@ -29,7 +31,8 @@ export class RunningRoot {
   constructor(options: RootOptions) {
     this.term = options.term;
     this.#options = options;
-    this.#driver = new Driver(new Root({ incarnation: randomUUID() }), options.clock, (effect) => this.#perform(effect));
+    const root = new Root({ incarnation: randomUUID(), enrolled: (selection) => options.registry.enrolled(selection) });
+    this.#driver = new Driver(root, options.clock, (effect) => this.#perform(effect));
   }
 
   /** Stays false once the node has lost its lease, even briefly, because another root may have run in the meantime. */
@@ -51,10 +54,16 @@ export class RunningRoot {
     if (!this.isRunning) return;
     if (effect.type === 'send') return this.#options.send(effect.node, effect.frame);
     const { id, records } = effect;
-    storeWithoutReasons(id, records, (kept) => this.#options.tables.store(id, kept, this.term)).then(
-      (stored) => {
+    const storing = storeWithoutReasons(id, records, async (kept) => {
+      const stored = await this.#options.tables.store(id, kept, this.term);
+      if (kept.result !== undefined) this.#options.onFinished(id, stored);
+      return stored;
+    });
+    // An operation starts with a read, and must then know of every member that has enrolled.
+    const isRead = Object.keys(records).length === 0;
+    Promise.all([storing, isRead ? this.#options.registry.refreshEnrolled() : Promise.resolve()]).then(
+      ([stored]) => {
         this.handle({ type: 'stored', id, records: stored });
-        if (records.result !== undefined) this.#options.onFinished();
       },
       (error: unknown) => this.handle({ type: 'store-failed', id, message: errorMessage(error) }),
     );

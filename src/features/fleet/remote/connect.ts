@@ -11,6 +11,7 @@ import { CommitLog } from './commit-log.ts';
 import { Session } from './session.ts';
 import { PendingSpend } from './pending-spend.ts';
 import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
+import { UpgradeProbe } from './upgrade-probe.ts';
 import type { MemberState } from './work.ts';
 
 const PATH = '/api/v1/members/connect';
@@ -35,9 +36,8 @@ const aContract = is.rule('a contract, or its type such as app.intent.switch.v1'
 const RULES: OptionRules<ConnectMemberOptions> = {
   url: is.required((value, name) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
   // The rule does not print the value, which may be a secret.
-  token: is.required((value, name) =>
+  token: (value, name) =>
     typeof value === 'string' || typeof value === 'function' ? null : `"${name}" must be a string or a function`,
-  ),
   members: is.required(is.listOf(is.text, 1)),
   key: is.anything, // `SigningKey.open` checks it
   labels: is.recordOf(is.string),
@@ -63,6 +63,8 @@ export async function connectMember<
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   checkDeclaration('connectMember', options);
+  if (options.token === undefined && options.key === undefined)
+    throw new InvalidOptionError('connectMember: "token" is required, unless "key" is one that a token has enrolled');
   if (options.commit !== undefined && options.key === undefined)
     throw new InvalidOptionError(
       'connectMember: actions require "key", a file path or an object like localStorage: the ids of commits are stored beside it, so that none is repeated after a restart',
@@ -78,6 +80,7 @@ class RemoteMember implements ConnectedMember {
   /** Includes disconnected sessions that still have work under their lease. */
   readonly #sessions = new Set<Session>();
   readonly #firstJoin = Promise.withResolvers<void>();
+  readonly #probe = new UpgradeProbe();
   #hasJoined = false;
   #hasLeft = false;
   #lastError: Error | null = null;
@@ -171,13 +174,14 @@ class RemoteMember implements ConnectedMember {
   /** Resolves with the reason why the connection ended, or with null if none was opened because the members have left. */
   async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
     const { token: source } = this.#state.options;
-    const token = typeof source === 'string' ? source : await source();
+    const token = typeof source === 'function' ? await source() : source;
     await Promise.all([this.#state.key.reload(), this.#state.commits.reload()]);
     if (this.#hasLeft) return null;
     const session = new Session(url, token, this.#state, onJoined);
     this.#sessions.add(session);
     void session.finished.then(() => this.#sessions.delete(session));
-    return session.disconnected;
+    const error = await session.disconnected;
+    return (await this.#probe.explain(url, session.wasRefused)) ?? error;
   }
 }
 

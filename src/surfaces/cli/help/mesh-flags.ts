@@ -151,6 +151,8 @@ const ACT: Flags = {
     excludes: { flags: ['at'], because: 'each phase of a cascade has its own target time' },
     help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
   },
+  'require-all': { type: 'boolean', help: 'act: abort if an enrolled member is away or quarantined' },
+  keep: { type: 'boolean', help: 'act: keep it as the current value, which members get when they join' },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
 };
 
@@ -161,7 +163,13 @@ const GATHER: Flags = {
 
 const TOKEN: Flags = {
   contract: { type: 'string', multiple: true, value: 'NAME', help: 'token: allow only this contract' },
-  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: its lifetime, at most 366 days', default: '1d' },
+  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: how long it enrols keys, at most 366 days', default: '1d' },
+  grant: {
+    type: 'string',
+    value: 'TIME',
+    accepts: DELAY,
+    help: 'token: how long those keys are admitted, if longer than `--ttl`',
+  },
   lease: {
     type: 'string',
     value: 'TIME',
@@ -174,6 +182,7 @@ const TOKEN: Flags = {
 /** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
+  ['clear', Object.keys(FLEET)],
   ['revoke', Object.keys(FLEET)],
   ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
