@@ -16,6 +16,7 @@ import { type TsConfig, TsConfigs } from './tsconfig.ts';
 import type { Inspect } from './type-imports.ts';
 
 const MANIFEST = new URL('../../../../../package.json', import.meta.url);
+const OWN_CODE = new URL('../../../../', import.meta.url).href;
 const OWN_SPECIFIER = /^skein(?:\/|$)/;
 /**
  * Stands in for `server-only`, which throws outside a React server build, and which Next.js does not require to be installed. It is
@@ -89,6 +90,8 @@ export class ProjectLoader {
     const resolved = resolve(specifier, importer);
     const path = filePathFromUrl(resolved.url);
     if (path === '' || !(isFromProject || TYPESCRIPT.test(path))) return resolved;
+    // The running copy of Skein is not the user's code, even if it is imported by path. A reload must not evaluate it again.
+    if (resolved.url.startsWith(OWN_CODE) && !this.localFiles.has(path)) return resolved;
     // Track the user's files. These include linked packages, whose real path is outside node_modules. Native addons are excluded,
     // because they can be loaded only once.
     const isRelativeToLocal = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));

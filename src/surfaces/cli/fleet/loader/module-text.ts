@@ -34,12 +34,16 @@ interface Token extends Span {
 }
 
 const DECLARATION_KEYWORDS = new Set(['const', 'let', 'var', 'function', 'class']);
+const SEPARATOR = '\0';
 
 export class ModuleText {
   readonly declarations: Declaration[] = [];
   /** The identifiers that occur outside `declarations`, except property names. */
   readonly names = new Set<string>();
+  readonly hasProposedSyntax: boolean;
+  /** Emptied by the constructor: they take over ten times the memory of the code, and the loader keeps every module's text. */
   readonly #tokens: Token[] = [];
+  readonly #joinedTokens: string;
 
   constructor(code: string) {
     let start = 0;
@@ -55,11 +59,14 @@ export class ModuleText {
       if (last === null) this.names.add(value);
       else i = last;
     }
+    this.hasProposedSyntax = this.#detectProposedSyntax();
+    this.#joinedTokens = joinTokens(this.#tokens.map(({ value }) => value));
+    this.#tokens.length = 0;
   }
 
   /** Whether the code contains this sequence of tokens, such as `import`, `.`, `meta`. */
   has(...values: readonly string[]): boolean {
-    return this.#tokens.some((_, i) => values.every((value, offset) => this.#tokenText(i + offset) === value));
+    return this.#joinedTokens.includes(joinTokens(values));
   }
 
   /**
@@ -81,7 +88,7 @@ export class ModuleText {
    * Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. `accessor` and
    * `using` are also valid variable names, so they count only if a space and an identifier follow.
    */
-  hasProposedSyntax(): boolean {
+  #detectProposedSyntax(): boolean {
     // A V8 that has `DisposableStack` supports `using` too.
     const words = 'DisposableStack' in globalThis ? ['accessor'] : ['accessor', 'using'];
     return this.#tokens.some(
@@ -126,6 +133,10 @@ export class ModuleText {
     this.declarations.push({ kind, specifier, bindings, start: tokens[first]!.start, end: tokens[last]!.end });
     return last;
   }
+}
+
+function joinTokens(values: readonly string[]): string {
+  return SEPARATOR + values.join(SEPARATOR) + SEPARATOR;
 }
 
 function unquoted(token: string): string {
