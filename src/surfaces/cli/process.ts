@@ -78,7 +78,7 @@ export async function start(openFleet?: OpenFleet): Promise<void> {
     (await import('../../platform/proxy.ts')).followProxyVariables();
   const surface = processSurface(openFleet);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
-    (await import('./young-generation.ts')).limitYoungGeneration();
+    (await import('../../platform/heap-growth.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
   // Flush the output and exit explicitly, so that an open socket or worker cannot keep a finished command alive.
