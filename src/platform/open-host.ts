@@ -300,6 +300,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       secret: randomBytes(16).toString('hex'),
       waitsForSpace: hostOptions.waitsForSpace ?? hostOptions.onFailed === undefined,
       seed: `${realm}/${id}`,
+      hasTimedIds: true,
       schedule: (turn) => void soon(turn),
       onCommitted(writes, loaded) {
         index.apply(writes, loaded);

@@ -150,8 +150,8 @@ export class Incarnation {
    * adds before it is committed. Throws if an actor throws.
    */
   loadActors(incarnation: number, records: readonly StoredWrite[], now: Millis): Batch {
-    const { host, seed, journal } = this.#parts.options;
-    this.#ids = idSource(host, incarnation);
+    const { host, seed, journal, hasTimedIds } = this.#parts.options;
+    this.#ids = idSource(host, incarnation, hasTimedIds === true ? now : 0);
     this.#jitter = seededRandom(`${seed}/${host}/${HOST}/${incarnation}`);
     const batch = new Batch(this.cold);
     batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.nextId(), null, now);

@@ -85,6 +85,8 @@ export interface HostOptions {
    */
   readonly flood?: FloodRules;
   readonly seed: string;
+  /** Whether ids depend on the time of each start, so that none is used again after a restore. Default: false. */
+  readonly hasTimedIds?: boolean;
   /** Runs `turn` soon, once per call, never from inside another call into the host. */
   schedule(turn: () => void): void;
   /**

@@ -9,22 +9,28 @@ export type Id = string & { readonly __id: unique symbol };
 
 const COUNTER_MAX = 2 ** 48 - 1;
 const BLOCK = 2 ** 8;
+/** More than a host can use. Starts repeat after four years, which keeps them in the lower half of the counter's range. */
+const IDS_PER_MS = 2 ** 10;
+const START_PERIOD_MS = 2 ** 37;
 const TWO_DIGITS = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, '0'));
 
 export interface IdSource {
   next(): Id;
 }
 
-/** `host` is 12 hexadecimal digits, `incarnation` a 32-bit unsigned integer. */
-export function idSource(host: string, incarnation: number): IdSource {
+/**
+ * `host` is 12 hexadecimal digits, `incarnation` a 32-bit unsigned integer. A restored host repeats the incarnations that it has
+ * lost. With the time `startedAt`, in milliseconds, its counter starts beyond theirs.
+ */
+export function idSource(host: string, incarnation: number, startedAt = 0): IdSource {
   assert(/^[0-9a-f]{12}$/.test(host), `a host id must be 12 hexadecimal digits, got "${host}"`);
   assert(
     Number.isInteger(incarnation) && incarnation >= 0 && incarnation < 2 ** 32,
     `incarnation ${incarnation} is not a 32-bit integer`,
   );
   const prefix = host + incarnation.toString(16).padStart(8, '0');
-  let counter = 0;
-  let block = `${prefix}0000000000`; // caches all but the last two digits
+  let counter = (Math.floor(startedAt) % START_PERIOD_MS) * IDS_PER_MS;
+  let block = prefix + (counter / BLOCK).toString(16).padStart(10, '0'); // caches all but the last two digits
   return {
     next(): Id {
       if (counter >= COUNTER_MAX) assert(false, `host ${host} used up the ids of incarnation ${incarnation}`);

@@ -71,6 +71,11 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
    * not part of the hash. Default: false, so that users with the same ordering key share a state.
    */
   readonly statePerUser?: boolean;
+  /**
+   * Declares that senders never reuse an id or idempotency key for other work. The idempotency keys of steps then derive from it,
+   * so a message that is sent again after a restore gets the same ones. It is not part of the hash. Default: false.
+   */
+  readonly stableKeys?: boolean;
 }
 
 /**
@@ -96,6 +101,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly user?: string;
   /** Present if each end user has their own ordering keys and state. */
   readonly statePerUser?: true;
+  /** Present if the idempotency keys of steps derive from the sender's id or key. */
+  readonly stableKeys?: true;
 }
 
 /** The type of a contract's data. */
@@ -168,6 +175,7 @@ const OPTIONS: OptionRules<ContractOptions> = {
   encrypted: is.listOf(is.text),
   user: is.text,
   statePerUser: is.boolean,
+  stableKeys: is.boolean,
 };
 
 /**
@@ -212,10 +220,10 @@ export function defineContract(
   // signature.
   const kind = options.risk === 'gated' ? 'intent' : 'event';
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
-  const { result, encrypted, user, statePerUser, ...terms } = options;
+  const { result, encrypted, user, statePerUser, stableKeys, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
   const resultValidator = result === undefined ? null : createValidator(`the result of ${type}`, result);
-  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser });
+  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser, stableKeys });
   if (user !== undefined) withUserField.set(`${type}/${user}`, contract);
   return contract;
 }
@@ -262,7 +270,8 @@ function buildContract<T, R, I>(
     encrypted = [],
     user,
     statePerUser,
-  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser']?: ContractOptions[K] | undefined } = {},
+    stableKeys,
+  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax)
@@ -297,6 +306,7 @@ function buildContract<T, R, I>(
     ...protection,
     ...(user !== undefined && { user }),
     ...(statePerUser === true && { statePerUser }),
+    ...(stableKeys === true && { stableKeys }),
   };
   return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
 }

@@ -18,6 +18,7 @@ import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
+import { withWork } from '../flow/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
@@ -72,7 +73,7 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
           record === undefined
             ? parseExactJson(text)
             : await (await import('./topics/decode.ts')).decodePacked(sources, record, text);
-        if (data !== undefined) ctx.emit(contracts.get(type)!, data);
+        if (data !== undefined) ctx.emit(withWork(contracts.get(type)!, { workId: ctx.message.workId }), data);
       } catch {
         throw new NonRetryableError(problem);
       }
@@ -107,7 +108,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...(parts.sinks.length > 0 ? [sinkAgent(parts, services.hasTopics === true)] : []),
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
-    ...(timetables.length > 0 ? [scheduleAgent(timetables, services.warn)] : []),
+    ...(timetables.length > 0 ? [scheduleAgent(name, timetables, services.warn)] : []),
   ];
   // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
   // outputs that its sinks could not publish.

@@ -68,6 +68,7 @@ import {
   type OnBehalf,
   type SendOptions,
   calledId,
+  checkOptionsSize,
   warnOfConflict,
 } from './send-options.ts';
 import { StreamTails } from './stream-tails.ts';
@@ -80,6 +81,7 @@ import { hasThreads } from './core/threads.ts';
 import { latestId } from './reused-ids.ts';
 import { sliceAnswer } from './thread-queries.ts';
 import { ThreadReader } from './thread-reader.ts';
+import { inputWorkId } from './work-ids.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -120,7 +122,8 @@ export function acceptInput(
   const idempotencyKey = boundedKey(
     key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`),
   );
-  const plain = { type, value, id, idempotencyKey, ...trace };
+  const workId = typeof keyOrOptions === 'object' ? keyOrOptions.workId : undefined;
+  const plain = { type, value, id, idempotencyKey, ...trace, ...(workId !== undefined && { workId }) };
   const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
   return [
     contract,
@@ -147,6 +150,8 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
 
 /** Where a client's flow runs. */
 export interface ClientPlace {
+  /** The name of the fleet, or of a flow without one. */
+  readonly name: string;
   /** The address of the flow's host. */
   readonly address: string;
   /** Present if the flow is a partition of a cluster. */
@@ -156,6 +161,8 @@ export interface ClientPlace {
 export interface ClusterServices extends Pick<MessageAccess, 'parts' | 'threads'>, Pick<IdLookup, 'byName'> {
   /** Whether every node supports keys and ids per user. */
   hasUserAddresses(): boolean;
+  /** Whether every node derives idempotency keys from work ids. Until then no message gets one, since its partition may move. */
+  hasWorkIds(): boolean;
 }
 
 export class FlowClient {
@@ -184,6 +191,7 @@ export class FlowClient {
   readonly #tails: StreamTails;
   #threads: ThreadReader | undefined;
   readonly #port: FlowPort;
+  readonly #place: ClientPlace;
   /** The contracts that may be sent, by type. */
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #signalContracts: ReadonlyMap<string, Contract>;
@@ -212,8 +220,10 @@ export class FlowClient {
     plan: FlowPlan,
     signalContracts: ReadonlyMap<string, Contract>,
     onOutput: ((output: NumberedOutput) => void) | undefined,
-    { address, cluster }: ClientPlace,
+    place: ClientPlace,
   ) {
+    const { address, cluster } = place;
+    this.#place = place;
     this.#hasChats = plan.agents.some(hasThreads);
     const findParts: MessageAccess['parts'] = (id, user) => cluster?.parts(id, user) ?? readParts(port, id, user);
     this.#addresses = new UserAddresses(
@@ -579,10 +589,11 @@ export class FlowClient {
     traceparent: string,
     send: WaitingSend,
   ): Promise<Receipt> {
-    const { type, value, to, options } = input;
+    if (choice instanceof Promise) choice.catch(noop);
+    const { type, value, to } = input;
+    const options = this.#optionsWithWorkId(contract, input);
     // The envelope's `subject` carries the send options or, without options, the addressed agent.
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
-    if (choice instanceof Promise) choice.catch(noop);
     const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
     const store = (): Promise<Json> =>
       send.withdrawal === null
@@ -619,6 +630,14 @@ export class FlowClient {
     // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first message, so the checksum decides.
     if ((firstId === id && parts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
     return { id: firstId, conflict: true };
+  }
+
+  #optionsWithWorkId(contract: Contract, input: Input): Input['options'] {
+    const { name, cluster } = this.#place;
+    const { to, options } = input;
+    const workId = inputWorkId(name, contract, input, userOfInput(contract, input));
+    if (workId === undefined || cluster?.hasWorkIds() === false) return options;
+    return checkOptionsSize('send', { ...(to !== undefined && { to }), ...options, workId });
   }
 
   /**

@@ -224,13 +224,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isHeld: options.isHeld,
         mayOffload: options.mayOffload,
         mayShareValues: options.mayShareValues,
+        hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
       const client: FlowClient = new FlowClient(
         port,
         plan,
         activities.signalContracts,
         guarded(`onOutput of ${owner}`, onOutput),
-        { address, cluster: options.cluster },
+        { name: fleet ?? name, address, cluster: options.cluster },
       );
       const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
       return {

@@ -93,6 +93,12 @@ export class MapItems {
     return scope?.isBound === true && scope.item.items === this ? scope.item : undefined;
   }
 
+  /** The item whose function is running, whichever context it has called. */
+  get running(): MapItem | undefined {
+    const item = scopes.getStore()?.item;
+    return item?.items === this ? item : undefined;
+  }
+
   get hasBusyItem(): boolean {
     return this.#busy.size > 0;
   }

@@ -20,7 +20,15 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { AuthorizeOptions, CallAllOptions, Duration, MapOptions, SignalOptions, StepOptions } from './context.ts';
-import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest, TOOL_TYPE } from './core/index.ts';
+import {
+  COMPENSATIONS,
+  type Ending,
+  findInvalidReserve,
+  type Operation,
+  type RepeatedCall,
+  type StepRequest,
+  TOOL_TYPE,
+} from './core/index.ts';
 import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
@@ -34,6 +42,7 @@ import { acceptDeliveryOptions, type DeliveryOptions } from './send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from './values.ts';
 import { MESH_TYPE } from './core/plan.ts';
+import { type CausedWork, deriveWorkId } from './work-ids.ts';
 
 const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
@@ -94,13 +103,15 @@ export class Operations {
   /** The contract type of each message that `start` has returned, by id. */
   readonly children: Map<string, string> = new Map();
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
+  readonly #causedWork: CausedWork | undefined;
   readonly #compensations: (() => Promise<unknown>)[] = [];
   readonly #handlerCounts = { compensations: 0 };
   readonly #patches = new Map<string, boolean>();
   /** The newest group of waits, by item and the name of the signal. */
   readonly #waitGroups = new Map<string, WaitGroup>();
 
-  constructor(options: Omit<StepRunnerOptions, 'sleep'>) {
+  constructor(options: Omit<StepRunnerOptions, 'sleep'>, causedWork: CausedWork | undefined) {
+    this.#causedWork = causedWork;
     this.#options = options;
     this.steps = new StepRunner({ sleep: (ms) => this.sleep(ms), ...options });
   }
@@ -237,8 +248,11 @@ export class Operations {
     this.#checkCall('start', contract);
     const { type } = contract;
     const description = `the ${type} of a start`;
-    const [copy, options] = [acceptPayload(data, description, contract), acceptDeliveryOptions(given)];
+    const copy = acceptPayload(data, description, contract);
+    const delivery = acceptDeliveryOptions(given);
+    const workId = this.#causedWork?.next('start', contract, [copy])[0];
     const begin: BeginOperation = async (operation) => {
+      const options = { ...delivery, ...this.#withSalt(workId, operation) };
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
       const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
@@ -354,19 +368,24 @@ export class Operations {
           })
         : undefined;
     const reserve = meshRequest?.options.reserve;
+    const workIds =
+      contract.to === undefined
+        ? this.#causedWork?.next('call', contract, copies)
+        : this.#causedWork && [this.#causedWork.forward()];
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
       // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
       // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
-      const isRepeated = logged?.parts !== undefined || logged?.left !== undefined;
+      const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
       const staged: Json[] = [];
       for (const [index, copy] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
         // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
         const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
         const id = logged?.left?.get(index);
-        staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
+        const work = this.#withSalt(workIds?.[index], operation);
+        staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall) : data);
       }
       for (const { part, chars } of splitIntoParts(staged))
         void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
@@ -391,6 +410,14 @@ export class Operations {
       decodeEnding,
       kind === 'call' ? copies[0] : copies,
     );
+  }
+
+  /** A message that a retry from an earlier step sends again is new work. */
+  #withSalt(workId: string | undefined, operation: Operation): { readonly workId?: string } {
+    if (workId === undefined) return {};
+    const { payload, execution } = this.#options;
+    const salt = execution.log.salt(operation, payload.repeat);
+    return { workId: salt === undefined ? workId : deriveWorkId(workId, salt) };
   }
 
   #load(stored: Json, description: string, then: (value: Json) => unknown): unknown {

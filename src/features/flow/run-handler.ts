@@ -68,6 +68,7 @@ import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { hasThreads } from './core/threads.ts';
 import { runThreads } from './thread-queries.ts';
+import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -141,7 +142,8 @@ class HandlerRun implements SuspendedRun {
   readonly #execution: Execution;
   readonly #operations: Operations;
   readonly #publisher: Publisher;
-  readonly #emitted: { readonly contract: Contract; readonly data: Json }[] = [];
+  readonly #emitted: { readonly contract: Contract; readonly data: Json; readonly workId: string | undefined }[] = [];
+  readonly #causedWork: CausedWork | undefined;
   readonly #beforeCommit: (() => Promise<void>)[] = [];
   readonly #replayCheck: ReplayCheck;
   /** The functions of `ctx.onExit`. Once they have run, the handler cannot continue in memory. */
@@ -165,9 +167,10 @@ class HandlerRun implements SuspendedRun {
   #restoreTimeLimit: (() => void) | null = null;
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
+    const stableKey = workKey(agent.plan.name, payload);
     // `requestKey` is set for a request that may go to several shards in turn. `restart` is a salt that gives a restarted message
     // new keys.
-    const key = payload.requestKey ?? io.idempotencyKey;
+    const key = stableKey ?? payload.requestKey ?? io.idempotencyKey;
     const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
     // An at-most-once handler must not be run again from the top, so it waits in memory.
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
@@ -195,9 +198,14 @@ class HandlerRun implements SuspendedRun {
       onProgress,
     });
     this.#execution = execution;
+    this.#causedWork =
+      stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => execution.items.running?.id);
     const environment = (): RunEnvironment => this.#environment;
     const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
-    this.#operations = new Operations({ execution, publisher, environment, payload, idempotencyKey, retry: agent.plan.retry });
+    this.#operations = new Operations(
+      { execution, publisher, environment, payload, idempotencyKey, retry: agent.plan.retry },
+      this.#causedWork,
+    );
   }
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
@@ -461,13 +469,16 @@ class HandlerRun implements SuspendedRun {
     return this.#environment.now();
   }
 
-  #emit(contract: Contract, data: unknown): void {
+  #emit(contract: WorkContract, data: unknown): void {
     const { name, says } = this.#plan;
     this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
     const declared = says.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
-    this.#emitted.push({ contract: declared, data: acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared) });
+    const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
+    const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
+    const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
+    this.#emitted.push({ contract: declared, data: accepted, workId });
   }
 
   /**
@@ -542,10 +553,11 @@ class HandlerRun implements SuspendedRun {
     const [{ blobs, flow, io }, { name }, stored] = [this.#environment, this.#plan, this.#storedState];
     const result = this.#acceptResult(returned);
     let emitted: Emitted[] = [];
-    for (const { contract, data } of this.#emitted.splice(0)) {
+    for (const { contract, data, workId } of this.#emitted.splice(0)) {
       const { type } = contract;
       // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-      const one = { type, data: staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract) };
+      const payload = staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract);
+      const one = workId === undefined ? { type, data: payload } : { type, data: payload, workId };
       // `held` marks an output that needs approval.
       emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
     }

@@ -54,6 +54,8 @@ export interface FlowServices {
   readonly hasEncrypted: boolean;
   /** Whether a step's result may refer to a value that an earlier step stored. */
   readonly mayShareValues: () => boolean;
+  /** Whether new work may get a work id. */
+  readonly hasWorkIds: () => boolean;
   readonly replayRules: ReplayRules;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;

@@ -68,6 +68,8 @@ export interface SendOptions extends DeliveryOptions {
   readonly isUserFixed?: true | undefined;
   /** @internal The record of a source that the message is made from. */
   readonly origin?: Origin;
+  /** @internal The work id of that record. */
+  readonly workId?: string | undefined;
 }
 
 /**
@@ -115,6 +117,7 @@ const RULES = {
       /^\w{16}\/\d{1,9}$/.test(value[0]) &&
       value.slice(1).every(Number.isSafeInteger),
   ),
+  workId: is.matching(/^[\da-f]{32}$/, 'a work id'),
   onConflict: is.oneOf('throw', 'first'),
 };
 
@@ -173,7 +176,10 @@ function inputOptions(
     origin,
   }).filter(([, value]) => value !== undefined);
   if (fields.length === 0) return undefined;
-  const options: InputOptions = Object.fromEntries(fields);
+  return checkOptionsSize(owner, Object.fromEntries(fields));
+}
+
+export function checkOptionsSize(owner: string, options: InputOptions): InputOptions {
   const { length } = encodeInputOptions(options);
   if (length <= NAME_UNITS_MAX) return options;
   throw new InvalidOptionError(

@@ -7,6 +7,7 @@ import { CALL_AGENT } from '../../flow/core/plan.ts';
 import { agent } from '../../flow/open.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
+import { withWork } from '../../flow/work-ids.ts';
 
 /** How long a shard may take to answer. */
 export const REMOTE_CALL_MS: number = 24 * 3_600_000;
@@ -45,11 +46,13 @@ export function callMethods(
     (result === null ? value : result.parse(value, `the result of ${type}`)) as never;
   return {
     call: async (contract, data) =>
-      isRemote(contract) ? unwrap(contract, await call(RemoteCall, wrap(contract, data))) : call(contract, data),
+      isRemote(contract)
+        ? unwrap(contract, await call(withWork(RemoteCall, { carries: contract }), wrap(contract, data)))
+        : call(contract, data),
     async callAll(contract, requests, options) {
       if (!isRemote(contract) || !Array.isArray(requests)) return callAll(contract, requests, options);
       const results = await callAll(
-        RemoteCall,
+        withWork(RemoteCall, { carries: contract }),
         requests.map((data) => wrap(contract, data)),
         options,
       );

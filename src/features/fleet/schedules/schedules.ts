@@ -9,6 +9,7 @@ import { aContract, type Contract, defineContract, Type } from '../../../core/pr
 import { agent } from '../../flow/open.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
+import { deriveWorkId, withWork } from '../../flow/work-ids.ts';
 
 /** A tick that is less late than this is sent regardless of `catchUp`. */
 const ON_TIME_MS = 60_000;
@@ -107,7 +108,7 @@ export class Timetable {
   }
 }
 
-export function scheduleAgent(timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
+export function scheduleAgent(fleet: string, timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
   /** By schedule: the stored time for which the last warning was logged. */
   const warned = new Map<string, number>();
   const outputs = [...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(), ClockReport];
@@ -133,7 +134,10 @@ export function scheduleAgent(timetables: readonly Timetable[], warn?: (detail: 
       );
     }
     const ticks = timetable.due(after, now);
-    for (const tick of ticks) ctx.emit(timetable.contract, timetable.dataAt(tick));
+    for (const tick of ticks) {
+      const workId = deriveWorkId('tick', fleet, timetable.name, tick);
+      ctx.emit(withWork(timetable.contract, { workId }), timetable.dataAt(tick));
+    }
     const hasMore = ticks.length === TICKS_PER_MESSAGE;
     // Send the report to this agent again, to emit the next batch of ticks.
     if (hasMore) ctx.emit(ClockReport, report);

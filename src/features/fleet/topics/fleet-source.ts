@@ -82,8 +82,8 @@ function decodeMark(cursor: number): SourceStart | undefined {
   return cursor < MARK_BASE ? undefined : { offset: Math.floor((cursor - MARK_BASE) / 2), isInherited: cursor % 2 === 1 };
 }
 
-function toRecord({ number, message: { id, type, time, data, traceparent } }: FlowOutput): TopicRecord {
+function toRecord({ number, message: { id, workId, type, time, data, traceparent } }: FlowOutput): TopicRecord {
   const value = Buffer.from(JSON.stringify(data));
   const raw = { topic: type, partition: 0, offset: number, timestamp: time, key: null, headers: {}, value };
-  return { id, position: `output ${number}`, traceparent, raw };
+  return { id: workId ?? id, identity: workId ?? `${id}/${time}`, position: `output ${number}`, traceparent, raw };
 }

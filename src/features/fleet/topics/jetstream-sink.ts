@@ -34,7 +34,10 @@ export async function jetStreamPublisher(
       const headers = transport.headers();
       for (const [name, value] of Object.entries(record.headers)) headers.set(name, value);
       try {
-        await client.records.publish(sink.subject, record.value, { msgID: `${session.name}/${record.id}`, headers });
+        await client.records.publish(sink.subject, record.value, {
+          msgID: `${session.name}/${record.headers['skein-id']}`,
+          headers,
+        });
         outcomes.stored(record);
       } catch (error) {
         const bytes = Buffer.byteLength(record.value);

@@ -251,7 +251,7 @@ class KafkaReader {
         for (const record of isMarker ? [] : batch.records) {
           const offset = Number(batch.firstOffset) + record.offsetDelta;
           if (offset < position.next) continue; // a fetch returns whole batches
-          const read = toRecord(this.#source.topic, partition, offset, batch, record);
+          const read = toRecord(this.#source.topic, asked, offset, batch, record);
           position = { ...position, next: offset + 1, time: Math.max(position.time, read.raw.timestamp) };
           moved.set(partition, position);
           if (records.push(read) === BATCH_MAX) await flush();
@@ -268,7 +268,7 @@ class KafkaReader {
 
 function toRecord(
   topic: string,
-  partition: number,
+  { log, partition }: Position,
   offset: number,
   batch: Kafka.RecordsBatch,
   record: Kafka.KafkaRecord,
@@ -280,6 +280,8 @@ function toRecord(
   return {
     // Includes the time, because a recreated topic repeats its offsets.
     id: header('skein-id') || `${partition}/${offset}/${created}`,
+    // A producer chooses the time, so only the topic's id is sure to differ.
+    identity: (header('skein-message-id') && header('skein-id')) || `${log}/${partition}/${offset}/${created}`,
     position: `partition ${partition}, offset ${offset}`,
     traceparent: header('traceparent'),
     raw: { topic, partition, offset, timestamp, key: record.key, headers, value: record.value },

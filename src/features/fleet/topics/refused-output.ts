@@ -6,7 +6,8 @@ import { type Contract, defineContract, Type } from '../../../core/protocol/inde
 export interface RefusedOutputData {
   sink: string;
   problem: string;
-  output?: { id: string; type: string; data: unknown; traceparent?: string };
+  /** The schema admits `workId` without declaring it, and so keeps its released hash. */
+  output?: { id: string; workId?: string; type: string; data: unknown; traceparent?: string };
   partitioner?: 'kafka' | 'legacy';
 }
 

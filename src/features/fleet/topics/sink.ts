@@ -78,8 +78,8 @@ export class SinkRunner {
           stored: ({ id }) => void this.#finished.add(open.get(id)!.number),
           refused: async ({ id }, reason) => {
             const { number, message } = open.get(id)!;
-            const { type, data, traceparent } = message;
-            const output = { id, type, data, ...(traceparent && { traceparent }) };
+            const { type, data, traceparent, workId } = message;
+            const output = { id, type, data, ...(workId && { workId }), ...(traceparent && { traceparent }) };
             const problem = `${label} could not publish output ${number}: ${reason}`;
             const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
             // The broker's answer may take long, and the letter must not bring back an output that was erased meanwhile.
@@ -146,9 +146,16 @@ function openPublisher(
 
 function toRecord(
   { contract: { orderingKey } }: Sink,
-  { id, type, data, traceparent }: { id: string; type: string; data: unknown; traceparent?: string | undefined },
+  {
+    id,
+    workId,
+    type,
+    data,
+    traceparent,
+  }: { id: string; workId?: string; type: string; data: unknown; traceparent?: string | undefined },
 ): SinkRecord {
-  const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? id;
-  const headers = { 'skein-type': type, ...(traceparent && { traceparent }), 'skein-id': id };
+  const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? workId ?? id;
+  const ids = workId === undefined ? { 'skein-id': id } : { 'skein-id': workId, 'skein-message-id': id };
+  const headers = { 'skein-type': type, ...(traceparent && { traceparent }), ...ids };
   return { id, key: typeof key === 'string' ? key : JSON.stringify(key), value: JSON.stringify(data), headers };
 }

@@ -22,6 +22,7 @@ import { Positions } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
 import type { Transfer } from './transfer.ts';
 import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
+import { deriveWorkId } from '../../flow/work-ids.ts';
 
 /** A larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;
@@ -102,9 +103,10 @@ function createSender(
   // fleet has a user field or encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
   const mayStore = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
-  return async ({ id, position, traceparent = '', raw }, readAt) => {
+  return async ({ id, identity, position, traceparent = '', raw }, readAt) => {
     const key = `${name}/${id}`;
-    const options: SendOptions = { traceparent, origin: positions.origin(raw.partition, raw.offset) };
+    const workId = deriveWorkId('record', definition.name, name, identity);
+    const options: SendOptions = { traceparent, workId, origin: positions.origin(raw.partition, raw.offset) };
     const reject = (error: unknown): Promise<unknown> => {
       const why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error);
       const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
@@ -113,13 +115,13 @@ function createSender(
     };
     let data: unknown;
     let accepted: unknown;
-    let identity: unknown;
+    let fieldValue: unknown;
     try {
       data = await decodeRecord(source, raw);
       if (data === undefined) return null;
       accepted = acceptPayload(data, contract.type, contract);
       // Records whose field is null are no repeats of each other.
-      identity = field === null ? undefined : (getField(accepted, field) ?? undefined);
+      fieldValue = field === null ? undefined : (getField(accepted, field) ?? undefined);
     } catch (error) {
       // The record is not at fault if a service that `decode` needs is down.
       if ((Object(error) as { readonly retryable?: unknown }).retryable === true) throw error;
@@ -128,7 +130,9 @@ function createSender(
     return async () => {
       // A Kafka record without a timestamp has -1.
       if (erased.covers(accepted, raw.timestamp > 0 ? Math.min(raw.timestamp, readAt) : readAt)) return null;
-      const sendOptions = { ...options, key: identity === undefined ? key : `${contract.type}/${JSON.stringify(identity)}` };
+      const sendOptions = { ...options, key: fieldValue === undefined ? key : `${contract.type}/${JSON.stringify(fieldValue)}` };
+      // The work id then derives from the key, as it does if the same data is sent directly.
+      if (fieldValue !== undefined && contract.stableKeys === true) sendOptions.workId = undefined;
       return fleet.methods.send(contract, data, sendOptions).catch((error: unknown) => {
         if (error instanceof CancelledError) return null; // an erasure has withdrawn it
         return error instanceof InvalidDataError ? reject(error) : Promise.reject(error);

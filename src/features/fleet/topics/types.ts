@@ -108,6 +108,8 @@ export type Source = KafkaSource | JetStreamSource | FleetTopic;
 export interface TopicRecord {
   /** The same for every delivery of the record. */
   readonly id: string;
+  /** Tells the record from all others of its source for good, whereas a producer may reuse an `id`. */
+  readonly identity: string;
   /** Where an operator can find the record, such as its partition and offset. */
   readonly position: string;
   readonly traceparent: string | undefined;

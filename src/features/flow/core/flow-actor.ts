@@ -71,7 +71,7 @@ import { linkToUser, traceCall, USER_TABLE } from './user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
-import { namedUser, userFromSession, pickUser, withUser } from './users.ts';
+import { namedUser, userFromSession, pickUser, pickWorkId, withUser, workIdFromSession } from './users.ts';
 
 /** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
 const STOPPED_TABLE = 'stopped';
@@ -496,6 +496,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const inherited = {
       ...unpackTrace(envelope.traceparent),
       ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),
+      ...(isFromFlowActor || retriedAgent !== undefined ? workIdFromSession(envelope) : pickWorkId(options ?? {})),
     };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (retriedAgent === undefined) {

@@ -26,6 +26,7 @@ export interface InputOptions {
   readonly from?: string;
   readonly to?: string;
   readonly origin?: Origin;
+  readonly workId?: string;
 }
 
 /** The options travel in the envelope's subject, so that they are committed with the message and share its idempotency key. */

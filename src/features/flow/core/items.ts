@@ -147,6 +147,8 @@ export class ItemRecord {
   declare restart?: string | undefined;
   /** A salt that is added to the idempotency keys of its steps after a retry from a given step. */
   declare repeat?: string | undefined;
+  /** A salt for the work ids of its calls, after a canary has left callees whose work may have been undone. */
+  declare callSalt?: string | undefined;
   /**
    * Set for a retried dead letter that failed because its step log did not match its handler. If the log still does not match,
    * the item restarts from the top.

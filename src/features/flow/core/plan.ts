@@ -207,7 +207,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) known.set(type, contract);
-    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser)
+    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys)
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
   }
   for (const type of known.keys()) {

@@ -21,7 +21,7 @@ import type { FlowMessage } from './run-payload.ts';
 import type { Ending, StoredError } from './steps.ts';
 import { linkToUser } from './user-index.ts';
 import { discardStream } from './views.ts';
-import { pickUser, userSession } from './users.ts';
+import { encodeSession, pickUser } from './users.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
@@ -108,7 +108,7 @@ export class Recovery {
       time,
       subject: agent,
       audience: work.agentAddress(agent),
-      session: userSession(message),
+      session: encodeSession(message.user, message.workId),
     };
     // The key carries the id under which the retry must store its result.
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;

@@ -25,6 +25,7 @@ const PROGRESS = [
   'named',
   'restart',
   'repeat',
+  'callSalt',
   'leftIn',
   'inputKey',
   'compensating',

@@ -32,6 +32,11 @@ export interface FlowMessage extends TraceContext {
   readonly approvals: readonly string[];
   /** Its end user: from the `user` field of its contract, or else from the message that caused it. A very long id is shortened. */
   readonly user?: string;
+  /**
+   * Unlike `id`, it is the same when a restore repeats the work. A topic's record, a tick and an input with `stableKeys` have one,
+   * and so has every message that they cause.
+   */
+  readonly workId?: string;
 }
 
 /** The payload of the activity `flow.<agent>`. */
@@ -67,6 +72,8 @@ export interface AgentPayload {
   readonly repeat?: string;
   readonly compensating?: true;
   readonly attributes?: Attributes;
+  /** See `ItemRecord.callSalt`. */
+  readonly callSalt?: string;
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
   /** Set if the handler's return value is to be kept. */
@@ -91,6 +98,7 @@ export interface Emitted {
   readonly data: Json;
   /** Set for an output of the flow that needs approval. */
   readonly held?: true;
+  readonly workId?: string;
 }
 
 /** The outcome of a handler that has returned. `said` are the messages that it emitted. */

@@ -53,7 +53,7 @@ import { countCrash, needsIsolation } from './suspects.ts';
 import { linkToUser, linkState } from './user-index.ts';
 import { addToThread, applyWrite, discardStream } from './views.ts';
 import { inheritedOptions, type Workload } from './workload.ts';
-import { pickUser, userSession, withUser } from './users.ts';
+import { encodeSession, pickUser, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
 import { hasThreads } from './threads.ts';
 
@@ -218,6 +218,7 @@ export class Runs {
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
+    if (record.callSalt !== undefined) payload.callSalt = record.callSalt;
     if (record.compensating === true) payload.compensating = true;
     if (record.view?.attributes !== undefined) payload.attributes = record.view.attributes;
     if (record.spends !== undefined) payload.spends = record.spends;
@@ -630,6 +631,7 @@ export class Runs {
    */
   #discardCanarySteps(item: Item, context: Context, out: ColdEffects): void {
     this.#workload.dropOperations(item, context, out);
+    if (item.record.leftIn !== undefined && item.message!.workId !== undefined) item.record.callSalt = item.record.edition;
     this.#workload.recovery.release(item);
     this.#workload.items.clearLog(item, out);
     discardStream(item, out);
@@ -726,7 +728,7 @@ export class Runs {
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
     const source = work.agentAddress(agent);
-    for (const { type, data, held } of emitted) {
+    for (const { type, data, held, workId } of emitted) {
       const contract = work.contracts.get(type)!;
       // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
       // comes back to this actor.
@@ -736,7 +738,7 @@ export class Runs {
         if (user !== undefined && user !== item.record.user) linkToUser(user, 'cause', item.id, out);
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
-        const about = { correlation, causation: correlation, traceparent, session: userSession(item.record) };
+        const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId) };
         out.send({ contract, data, audience: address, subject: agent, ...about });
       } else {
         const message = {
@@ -750,6 +752,7 @@ export class Runs {
           approvals: [],
           ...trace,
           ...pickUser(item.record),
+          ...(workId !== undefined && { workId }),
         };
         work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
       }

@@ -132,11 +132,12 @@ export type StepEntry =
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
 
-/** One callee of a `call` or `callAll` that is made again. */
+/** One callee of a `call` or `callAll` that is made again, or that has a work id. */
 export interface RepeatedCall {
   readonly index: number;
   readonly data: Json;
   readonly id?: Id;
+  readonly workId?: string;
 }
 
 /**

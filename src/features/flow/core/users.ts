@@ -5,6 +5,7 @@ import { userKey } from '../../../core/protocol/user-key.ts';
 import type { FlowMessage } from './run-payload.ts';
 
 const SESSION_PREFIX = 'user:';
+const SESSION_WORK = /^work:(\S+) /;
 
 /**
  * Sets the message's user from the field that its contract names. If that field is empty and no user is inherited, the message
@@ -32,14 +33,23 @@ export function pickUser({ user }: { readonly user?: string | undefined }): Pick
   return user === undefined ? {} : { user };
 }
 
+export function pickWorkId({ workId }: { readonly workId?: string | undefined }): Pick<FlowMessage, 'workId'> {
+  return workId === undefined ? {} : { workId };
+}
+
 /**
- * Encodes the user for an envelope's `session` field. The user travels there when a message leaves the flow actor for the host:
- * to pass the policy gate, or as a dead letter.
+ * Encodes the work id and the user for an envelope's `session` field. They travel there when a message leaves the flow actor for
+ * the host: to pass the policy gate, or as a dead letter.
  */
-export function userSession({ user }: { readonly user?: string | undefined }): string {
-  return user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user);
+export function encodeSession(user: string | undefined, workId: string | undefined): string {
+  return (workId === undefined ? '' : `work:${workId} `) + (user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user));
 }
 
 export function userFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
-  return session.startsWith(SESSION_PREFIX) ? { user: JSON.parse(session.slice(SESSION_PREFIX.length)) as string } : {};
+  const rest = session.replace(SESSION_WORK, '');
+  return rest.startsWith(SESSION_PREFIX) ? { user: JSON.parse(rest.slice(SESSION_PREFIX.length)) as string } : {};
+}
+
+export function workIdFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'workId'> {
+  return pickWorkId({ workId: SESSION_WORK.exec(session)?.[1] });
 }

@@ -61,7 +61,7 @@ import {
 import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { linkToUser, linkMessage, traceUser } from './user-index.ts';
-import { pickUser, withUser } from './users.ts';
+import { pickUser, pickWorkId, withUser } from './users.ts';
 import { addToThread, indexName, setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 import { hasThreads, inPrivateThread } from './threads.ts';
@@ -318,7 +318,7 @@ export class Workload implements Lifecycle {
     if (mayWait && hasThreads(this.queueFor(item).agent)) addToThread(item, this.items, out);
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
     // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
-    if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
+    if (name !== undefined && message.workId === undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
     return item;
@@ -346,7 +346,7 @@ export class Workload implements Lifecycle {
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
     this.route(
-      { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record) },
+      { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record), ...pickWorkId(options) },
       { resultId: id, parent: parent.key, options },
       context,
       out,
@@ -512,7 +512,7 @@ export class Workload implements Lifecycle {
       ...pickUser(caller.record),
     };
     for (const [listIndex, staged] of list.entries()) {
-      const { index, data, id } =
+      const { index, data, id, workId } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
       // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
       const openCallee = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
@@ -520,7 +520,10 @@ export class Workload implements Lifecycle {
         openCallee ??
         this.#add(
           agent,
-          inPrivateThread({ id: id ?? context.nextId(), type, data, ...fields }, this.contracts.get(type)),
+          inPrivateThread(
+            { id: id ?? context.nextId(), type, data, ...fields, ...pickWorkId({ workId }) },
+            this.contracts.get(type),
+          ),
           now,
           out,
         );

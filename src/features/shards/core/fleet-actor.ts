@@ -251,7 +251,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /** Dispatches a message by type. A `source` that starts with `host:` is a shard, and any other is an operator. */
-  #onMessage({ id, type, data, source }: Envelope, turn: Turn): void {
+  #onMessage({ id, type, data, source, idempotencyKey }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
     const isFromSelf = from === this.#options.me;
     if (!isFromSelf && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:'))
@@ -304,7 +304,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       case fleet.AskIntent.type: {
         const answer =
           this.#retiresAt === null
-            ? this.#needs.ask(data as fleet.Asked, turn)
+            ? this.#needs.ask(data as fleet.Asked, idempotencyKey, turn)
             : { refused: `${this.#options.name} is retiring`, code: 'closed' };
         return turn.out.answer({ ...answer, message: id, checksum: requestChecksum(data as fleet.Asked) });
       }

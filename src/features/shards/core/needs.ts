@@ -15,7 +15,7 @@
  * not stored. After a restart every lease starts anew, so a restart never shortens a lease.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import { type Id, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
 import { acquireLease, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../core/structures/index.ts';
 import { traceFields } from './duties.ts';
@@ -26,6 +26,8 @@ const OPEN_MAX = 1024; // each open request may cost a message to every shard
 const ENDED_MAX = 1000; // outcomes kept, so that a repeated idempotency key gets the same answer
 const TRIED_MAX = 16; // failed attempts kept for the final error message
 const DETAIL_CHARS_MAX = 500;
+/** Begins the key of a fleet's call that has a work id. */
+const STABLE_CALL_PREFIX = 'skein-work/skein-call/';
 // The backoff between rounds. It gives a group that lost all capable shards about half a minute to recover.
 const ROUNDS = { baseMs: 500, capMs: 15_000, triesMax: 8 } as const;
 // A lease lasts this many times `leaseMs` until its first renewal, because the request may still be in transit.
@@ -110,13 +112,17 @@ export class Needs {
   }
 
   /** Opens a new request and returns its id, or refuses it if too many are open. */
-  ask(request: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
+  ask(
+    request: fleet.Asked,
+    key: string,
+    turn: Turn,
+  ): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
     if (this.#open.size >= OPEN_MAX)
       return {
         refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished`,
         code: 'overloaded',
       };
-    const id = turn.ctx.nextId();
+    const id = this.#stableId(key) ?? turn.ctx.nextId();
     const { now } = turn;
     this.#begin(
       id,
@@ -124,6 +130,13 @@ export class Needs {
       turn,
     );
     return { id };
+  }
+
+  /** A request's id is the idempotency key of its handler, so a call that a restore repeats must get the same one. */
+  #stableId(key: string): Id | undefined {
+    if (!key.startsWith(STABLE_CALL_PREFIX)) return undefined;
+    const id = sha256Hex(key).slice(0, 32) as Id;
+    return this.#open.has(id) || this.#endedIds.includes(id) ? undefined : id;
   }
 
   /**

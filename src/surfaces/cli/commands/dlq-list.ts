@@ -157,7 +157,7 @@ function failureText(letter: host.DeadLetter): string {
 
 /**
  * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
- * ambiguous: ids end in a counter that starts at 1 in every incarnation of every host, so many have the same ending.
+ * ambiguous: ids end in a counter of their host and incarnation, so several can have the same ending.
  */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly string[]): string {
   let suffix = key.slice(-12);

@@ -13,6 +13,7 @@ const schema = Type.Object({ user: Type.Optional(Type.String()), question: Type.
 const Ask = defineContract('ask', schema, {
   user: 'user', // each user has their own memory, ids and idempotency keys
   statePerUser: true, // and their own state, so their questions are answered in order
+  stableKeys: true, // a message that is sent again with its id or key gives its steps the same idempotency keys
   result: Type.Object({ answer: Type.String(), remembered: Type.Array(Type.String()) }),
 });
 
