@@ -151,7 +151,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     for (const home of [newHome(), newHome()]) {
       const app = await opened(fleet({ name: 'shop', agents: [desk] }), { home });
       const member = await joinMesh({ home, fleet: 'shop', members: ['till'], actions: [Pay], commit, commitLog });
-      onTestFinished(() => member.close());
+      onTestFinished(() => member.leave());
       committed.push((await app.call(Job, {}, 'job-1')).counts.committed);
     }
     expect(committed).toEqual([1, 0]);
