@@ -29,7 +29,12 @@ const refund = tool({
 
 const settings = { model, instructions: 'Help customers with their orders.', tools: { refund } };
 // Set maxHistoryTokens to about three quarters of your model's context. A longer history is compacted.
-const support = chatAgent('support', settings, { price, maxHistoryTokens: 96_000, budget: { usd: 5, perMs: DAY_MS } });
+const support = chatAgent('support', settings, {
+  price,
+  maxHistoryTokens: 96_000,
+  budget: { usd: 5, perMs: DAY_MS },
+  stableKeys: true,
+});
 const retention = { maxAgeMs: 30 * DAY_MS }; // of the audit history; conversations stay
 const app = await fleet({ name: 'chat', agents: [support], retention, strictReplay: true }).open();
 

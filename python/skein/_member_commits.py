@@ -17,8 +17,13 @@ _ENTRY_BYTES = 34
 Entry = tuple[bytes, bytes]
 
 
+def operation_key(operation: str) -> str:
+    """A handler's operation has the id of its message in its own. If it has a work id too, that part is left out."""
+    return re.sub(r"^skein-handler/[^/]+/[^/]+/\d+/(?=skein-work/)", "", operation)
+
+
 def entry_for(fleet: str, operation: str, run: str) -> Entry:
-    return _fnv1a(f"{fleet}\n{operation}"), _fnv1a(run)
+    return _fnv1a(f"{fleet}\n{operation_key(operation)}"), _fnv1a(run)
 
 
 class CommitLog:

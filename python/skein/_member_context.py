@@ -10,6 +10,7 @@ from contextvars import copy_context
 from typing import Any, Literal, NoReturn, get_args
 
 from ._errors import MemberError
+from ._member_commits import operation_key
 from ._member_spending import SpendOutbox
 from ._values import Line
 
@@ -27,9 +28,10 @@ class AnswerContext:
     def __init__(self, member: str, request: Line, spending: SpendOutbox) -> None:
         self.member = member
         self.contract: str = request["contract"]
-        self.idempotency_key: str = request["id"]
+        self.idempotency_key: str = operation_key(request["id"])
         self.cancelled = threading.Event()
         """Set when the work is no longer wanted, as after a halt or at the end of the lease."""
+        self._operation: str = request["id"]
         self._ticket: str = request.get("ticket", "")
         self._spending = spending
 
@@ -37,7 +39,7 @@ class AnswerContext:
         """Counts against the fleet's budgets, once, even if the connection is lost."""
         if not (isinstance(tokens, int) and isinstance(usd, int | float) and tokens >= 0 and 0 <= usd < math.inf):
             raise ValueError(f"spend: tokens must be an integer and usd a number, both at least 0, got {tokens!r} and {usd!r}")
-        self._spending.add(self.idempotency_key, self._ticket, tokens, usd)
+        self._spending.add(self._operation, self._ticket, tokens, usd)
 
 
 class ActionContext(AnswerContext):

@@ -47,7 +47,7 @@ export type {
 export { selectorNames } from './mesh/cascade.ts';
 export { joinMesh } from './mesh/join.ts';
 export { LINE_BYTES_MAX } from './mesh/lines.ts';
-export { findMemberSocket } from './mesh/socket.ts';
+export { findMemberSocket, listMemberFleets } from './mesh/socket.ts';
 export { fleetOfMemberToken } from './users/tokens.ts';
 export { isTokenId } from './keys/token-ids.ts';
 export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';

@@ -165,6 +165,8 @@ export class StepRunner {
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
   start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
     const { maxAttempts, backoff } = options;
+    for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? [])
+      this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
     const item = this.#options.execution.items.current;
     const branch = compensation === undefined && item === undefined ? currentBranch() : '';
     const retry =

@@ -39,7 +39,7 @@ export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
   readonly entries: readonly Entry[];
   /** The ids of the entries that are known to be the user's. */
   readonly own: readonly string[];
-  /** Whether somebody else has written the state. */
+  /** Whether another user has written the state. */
   readonly isShared: boolean;
 }
 

@@ -8,13 +8,14 @@
  * Format 1 is raw DEFLATE (RFC 1951) with the dictionary below, and format 2 is Zstandard (RFC 8878).
  */
 import { constants, deflateRawSync, inflateRawSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import { runZlib } from './run-zlib.ts';
 
 const DEFLATE = 1;
 const ZSTANDARD = 2;
 const HEAD_BYTES = 4;
 /** A short row has too little repetition of its own and needs a dictionary, which Node 22.18 offers only for DEFLATE. */
 const SHORT_BYTES_MAX = 8192;
-const CHUNK_BYTES = { short: 2048, long: 128 * 1024 } as const;
+const CHUNK_BYTES = { short: 2048, long: 16 * 1024 } as const;
 const ZSTANDARD_PARAMS = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_windowLog]: 24 };
 
 /** The field names that the rows of a fleet repeat. Stored rows refer to these bytes, so any change needs a new format number. */
@@ -54,8 +55,11 @@ export function compressRow({ inputs, writes }: RowContent): Buffer {
   const content = Buffer.concat([head, inputs, writes]);
   return Buffer.concat(
     content.length <= SHORT_BYTES_MAX
-      ? [Uint8Array.of(DEFLATE), deflateRawSync(content, { dictionary: DICTIONARY, memLevel: 5, chunkSize: CHUNK_BYTES.short })]
-      : [Uint8Array.of(ZSTANDARD), zstdCompressSync(content, { params: ZSTANDARD_PARAMS, chunkSize: CHUNK_BYTES.long })],
+      ? [
+          Uint8Array.of(DEFLATE),
+          runZlib(deflateRawSync, content, { dictionary: DICTIONARY, memLevel: 5, chunkSize: CHUNK_BYTES.short }),
+        ]
+      : [Uint8Array.of(ZSTANDARD), runZlib(zstdCompressSync, content, { params: ZSTANDARD_PARAMS, chunkSize: CHUNK_BYTES.long })],
   );
 }
 
@@ -73,8 +77,8 @@ export function decompressRow(stored: Uint8Array): RowContent | null {
   try {
     const content =
       stored[0] === DEFLATE
-        ? inflateRawSync(stored.subarray(1), { dictionary: DICTIONARY, chunkSize: CHUNK_BYTES.short })
-        : zstdDecompressSync(stored.subarray(1), { chunkSize: CHUNK_BYTES.long });
+        ? runZlib(inflateRawSync, stored.subarray(1), { dictionary: DICTIONARY, chunkSize: CHUNK_BYTES.short })
+        : runZlib(zstdDecompressSync, stored.subarray(1), { chunkSize: CHUNK_BYTES.long });
     const end = HEAD_BYTES + content.readUInt32LE(0);
     return end > content.length ? null : { inputs: content.subarray(HEAD_BYTES, end), writes: content.subarray(end) };
   } catch {

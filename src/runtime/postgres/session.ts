@@ -92,7 +92,12 @@ export class Session {
     const config = typeof statement === 'string' || this.#isPooled ? { text } : { text, name: statement.name };
     const request = (this.request = { sentAt: performance.now(), bytesWrittenBefore: this.socket.bytesWritten });
     try {
-      return ((await this.client.query(config, values as unknown[])).rows as Row[] | undefined) ?? [];
+      const parameters = values?.slice();
+      const { rows } = await this.client.query(config, parameters);
+      // V8 allocates the callback of a `pg` query in the old generation, so whatever the query refers to stays in memory until a
+      // full collection. Take the parameters and the rows out of it.
+      parameters?.splice(0);
+      return (rows as Row[] | undefined)?.splice(0) ?? [];
     } finally {
       if (this.request === request) this.request = null;
     }

@@ -4,7 +4,7 @@
  * release checks nothing.
  */
 import { COMPRESSED_HISTORY, type Database, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
-import { type FlowAgent, hasThreads } from '../../flow/core/index.ts';
+import type { FlowAgent } from '../../flow/core/index.ts';
 import { everyNodeSupports, FEATURES } from './roster.ts';
 import type { ClusterView } from './types.ts';
 
@@ -81,11 +81,6 @@ export function findUnsupportedAgent(view: ClusterView, agents: readonly { reado
       return `the shard ${name} has "instances"`;
   }
   return null;
-}
-
-/** The name of a chat agent, if the fleet has a node that would fail its turns, expire them, and mix its users' chats. */
-export function findUnsupportedChat(view: ClusterView, agents: readonly { readonly plan: FlowAgent }[]): string | undefined {
-  return everyNodeSupports(view, 'stored-chats') ? undefined : agents.find(({ plan }) => hasThreads(plan))?.plan.name;
 }
 
 export function hasAllFeatures(view: ClusterView): boolean {

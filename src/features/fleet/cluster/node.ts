@@ -81,6 +81,7 @@ export class Node implements ClusterNode {
       node: parts,
       cipher: parts.cipher,
       compressesJournal: () => everyNodeSupports(this.view, 'compressed-journal'),
+      storesChats: () => everyNodeSupports(this.view, 'stored-chats'),
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
       onChange: () => void this.announce(),

@@ -19,6 +19,7 @@ import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
 import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../client/command-server.ts';
 import { systemClock } from '../mesh/alarm.ts';
+import { limitOldGeneration, limitYoungGeneration } from '../../../platform/heap-growth.ts';
 import { renderFleetMetrics, storeFailures } from '../monitoring/metrics.ts';
 import { postgresStoreSize } from '../monitoring/store-size.ts';
 import type { ConnectorMonitor } from '../monitoring/vitals.ts';
@@ -28,7 +29,7 @@ import { applicationMethods, serveTokens, tokenMethods, userFields } from '../us
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
-import { findUnsupportedAgent, findUnsupportedChat } from './feature-switch.ts';
+import { findUnsupportedAgent } from './feature-switch.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -76,16 +77,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       `${unsupported}, but the fleet ${name} still has a node with an earlier version of Skein: upgrade every node first, and then deploy this change`,
     );
   }
-  const chat = findUnsupportedChat(node.view, definition.agents);
-  if (chat !== undefined) {
-    await node.close();
-    throw new SkeinError(
-      'unsupported',
-      `the fleet ${name} still has a node with an earlier version of Skein, which would lose turns of the chat agent ${chat}: stop every earlier node, and then start this one`,
-    );
-  }
   const plugins: NodePlugin[] = [];
   const addPlugin = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
+  addPlugin(limitYoungGeneration());
+  addPlugin(limitOldGeneration());
   const link = new ClusterMeshLink(node, clock, definition.retention);
   const calls = Promise.withResolvers<Partitions['calls']>();
   return {

@@ -21,6 +21,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  * - `shard-instances`: the table `instances`, permits that name an instance, and the messages of scalers.
+ * - `work-ids`: messages with a work id, whose steps would get other idempotency keys on an earlier node.
  * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
  * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
  */
@@ -36,6 +37,7 @@ export const FEATURES = [
   'source-positions',
   'refused-outputs',
   'shard-instances',
+  'work-ids',
   'people',
   'stored-chats',
 ] as const;

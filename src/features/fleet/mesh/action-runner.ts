@@ -15,6 +15,7 @@ import { aConflictType } from './member-lines.ts';
 import { forEachWithin } from './spin-limit.ts';
 import type { Spend } from '../../flow/core/index.ts';
 import { acceptSpend } from '../../flow/usage.ts';
+import { operationKey } from './operation-key.ts';
 
 const REASON_CHARS_MAX = 500; // short, because a reason is stored for each member
 
@@ -332,7 +333,7 @@ class Context implements ActionContext {
     this.#participant = participant;
     this.member = participant.member;
     this.type = participant.run.operation.action;
-    this.idempotencyKey = participant.run.operation.id;
+    this.idempotencyKey = operationKey(participant.run.operation.id);
   }
 
   get conflict(): ActionContext['conflict'] {

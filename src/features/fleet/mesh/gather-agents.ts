@@ -16,6 +16,8 @@ import { deriveMessageId } from '../../flow/send-options.ts';
 import { Broadcast } from '../../flow/member-rules.ts';
 import type { HandlerOperation } from './handler-methods.ts';
 import { DEADLINE_ATTRIBUTE } from './person.ts';
+import { deriveWorkId } from '../../flow/work-ids.ts';
+import { operationKey } from './operation-key.ts';
 
 /** How long a broadcast stays in a person's inbox. */
 const NOTICE_MS = 7 * 86_400_000;
@@ -60,11 +62,14 @@ export function agentTarget(
   const identity = (): Omit<Input, 'type' | 'value'> => {
     if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...expiry() };
     const { agent: from, user, correlation } = durable;
-    const name = callName(durable.id, to, calls++);
+    const call = calls++;
+    const name = callName(durable.id, to, call);
+    const key = operationKey(durable.id);
     return {
       id: deriveMessageId(name),
       idempotencyKey: idempotencyKeyForName(name)!,
       causation: correlation,
+      ...(key !== durable.id && { workId: deriveWorkId(key, to, call) }),
       options: { name, from, to, ...(user && { user }) },
     };
   };

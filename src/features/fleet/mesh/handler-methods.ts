@@ -17,6 +17,7 @@ import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';
 import type { ActResult, CascadeResult } from './types.ts';
+import { withWork, WORK_KEY_PREFIX } from '../../flow/work-ids.ts';
 
 /**
  * An operation that finds no members is retried up to this many attempts, because after a restart the members in other processes
@@ -92,7 +93,7 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
       const { type } = contract;
       const options = 'at' in given && given.at instanceof Date ? { ...given, at: given.at.getTime() } : given;
       if (kind === 'gather') gatheredContracts.set(`${caller} ${type}`, contract);
-      const result = await call(MeshCall, {
+      const result = await call(withWork(MeshCall, { carries: contract }), {
         kind,
         type,
         data: acceptPayload(payload, type, contract),
@@ -116,14 +117,12 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
     const { kind, type } = request;
     if (mesh === undefined)
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
-    const { id: messageId, correlation, user } = ctx.message;
+    const { id: messageId, workId, correlation, user } = ctx.message;
     // Choose the operation's id. If this call was cancelled and its caller is retried, the call keeps its message id but gets a
     // new idempotency key. A gather should then run again, so its id derives from the key. An action must never be repeated, so
-    // its id derives from the message id.
-    const id = handlerOperationId(
-      { ...request, partition },
-      kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : messageId,
-    );
+    // its id derives from the work id or message id.
+    const call = kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : (workId ?? messageId);
+    const id = handlerOperationId({ ...request, partition }, workId === undefined ? call : WORK_KEY_PREFIX + call);
     // Drop the option `reserve`: it reserves budget for the calling handler, and is not an option of the operation.
     const { reserve: _, ...options } = request.options as Record<string, unknown>;
     const operation = { ...request, options, id, correlation, user };

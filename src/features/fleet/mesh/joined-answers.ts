@@ -10,6 +10,7 @@ import type { AskLine, ClientLine } from './member-lines.ts';
 import { freezePayload, acceptRemotePayload } from './action-runner.ts';
 import { acceptSpend } from '../../flow/usage.ts';
 import type { SpendReports } from './spend-reports.ts';
+import { operationKey } from './operation-key.ts';
 
 export class JoinedAnswers {
   readonly #options: Pick<JoinMeshOptions, 'offers' | 'answer'>;
@@ -31,7 +32,7 @@ export class JoinedAnswers {
     for (const { call, member } of calls) {
       const controller = new AbortController();
       this.#open.set(call, controller);
-      const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
+      const ctx = { member, type, idempotencyKey: operationKey(id), signal: controller.signal, spend };
       const work = async (): Promise<ClientLine> => {
         const answer = await this.#options.answer!((data ??= freezePayload(acceptRemotePayload(contract, payload))), ctx);
         // Do not parse the answer with the contract here. The fleet and the caller do, and a transformation would be applied once

@@ -7,6 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ActionHandlers } from '../../flow/actions.ts';
 import type { Spend } from '../../flow/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
+import { operationKey } from './operation-key.ts';
 
 const AMOUNT_MAX = 1e15;
 
@@ -21,6 +22,7 @@ export interface SpendBatch {
 export class SpendReports {
   readonly #write: (batch: SpendBatch) => Promise<unknown>;
   readonly #unsent = new Map<string, SpendBatch>();
+  /** By `operationKey`, which is all that a member's context has. */
   readonly #pending = new Map<string, Promise<unknown>>();
 
   /** `write` resolves once the batch is durable, and never rejects. */
@@ -47,15 +49,16 @@ export class SpendReports {
 
   /** Adds `writing` to the writes that `pending(id)` waits for. The entry is removed when all of them have finished. */
   track(id: string, writing: Promise<unknown>): void {
-    const all: Promise<unknown> = Promise.all([this.#pending.get(id), writing]).then(
-      () => this.#pending.get(id) === all && this.#pending.delete(id),
+    const key = operationKey(id);
+    const all: Promise<unknown> = Promise.all([this.#pending.get(key), writing]).then(
+      () => this.#pending.get(key) === all && this.#pending.delete(key),
     );
-    this.#pending.set(id, all);
+    this.#pending.set(key, all);
   }
 
   /** Returns a promise that resolves when the operation's reports so far are durable, or undefined if they already are. */
   pending(id: string): Promise<unknown> | undefined {
-    return this.#pending.get(id);
+    return this.#pending.get(operationKey(id));
   }
 
   idle(): Promise<unknown> {

@@ -47,6 +47,8 @@ export interface PartitionServices {
   readonly mesh?: FleetServices['mesh'];
   readonly telemetry: Metrics;
   readonly hasTopics?: boolean;
+  /** No handler and no schedule runs until it resolves. */
+  readonly pausedUntil?: Promise<void> | undefined;
   /** The first partition reports them, so that its host evaluates their alert rules. */
   readonly connectorGauges?: Parameters<Metrics['gauges']>[0];
   /** Aborted when the node begins to stop. */
@@ -155,7 +157,7 @@ export async function startPartitions(
       await sleep(RATE_RETRY_MS, undefined, { ref: false });
       return takeRate(agent, limit);
     });
-  const limits = new NodeLimits(takeRate);
+  const limits = new NodeLimits(takeRate, services.pausedUntil);
   const openPartitions = new Set<OpenPartition>();
 
   // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would keep reporting the gauges of
@@ -194,6 +196,7 @@ export async function startPartitions(
         backend: lease.backend,
         cluster: {
           hasUserAddresses,
+          hasWorkIds: () => everyNodeSupports(node.view, 'work-ids'),
           parts: (id, user) => router.access.parts(id, user),
           threads: (...args) => router.access.threads(...args),
           byName: (...args) => router.access.byName(...args),
@@ -210,7 +213,8 @@ export async function startPartitions(
     // In the background, delete the stored `ctx.learn` requests that will never be learned.
     own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
     if (number === 0) {
-      for (const timetable of timetables) void runTimetable(router.methods, timetable, partition.stopping);
+      for (const timetable of timetables)
+        void Promise.resolve(services.pausedUntil).then(() => runTimetable(router.methods, timetable, partition.stopping));
       void expireClaims(tables, node, partition.stopping);
     }
     return {

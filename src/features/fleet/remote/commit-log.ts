@@ -4,6 +4,7 @@
  */
 import { errorMessage, InvalidDataError, StorageError } from '../../../core/kernel/errors.ts';
 import { type KeyStorage, openLogStorage, type StoredLog } from '../keys/key-storage.ts';
+import { operationKey } from '../mesh/operation-key.ts';
 
 const KEPT = 10_000;
 /**
@@ -95,7 +96,7 @@ export function repeatMessage(id: string): string {
 }
 
 function hashes({ fleet, id, run }: Execution): readonly [action: string, run: string] {
-  return [fnv1a(`${fleet}\n${id}`), fnv1a(run)];
+  return [fnv1a(`${fleet}\n${operationKey(id)}`), fnv1a(run)];
 }
 
 /** The 64-bit FNV-1a hash. WebCrypto has no synchronous one. */

@@ -4,6 +4,7 @@ import { checkArgument, is } from '../../../core/kernel/options.ts';
 import type { ActionContext } from '../../flow/actions.ts';
 import type { ConflictType } from '../../mesh/core/index.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
+import { operationKey } from '../mesh/operation-key.ts';
 
 const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH'];
 
@@ -29,7 +30,7 @@ export class MemberContext implements AnswerContext {
   constructor(member: string, { type, id, spend }: Operation, controller: AbortController) {
     this.member = member;
     this.type = type;
-    this.idempotencyKey = id;
+    this.idempotencyKey = operationKey(id);
     this.spend = spend;
     this.#controller = controller;
   }

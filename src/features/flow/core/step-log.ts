@@ -27,6 +27,7 @@ export interface LoggedOperation {
   /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
   readonly item?: ItemPosition;
+  readonly scope?: string;
   /**
    * Besides `begun` and `ended`:
    * - `paused`: it waits for its next attempt or for a budget.
@@ -233,7 +234,7 @@ export class StepLog {
     }
   }
 
-  #getOrCreateOperation({ at, kind, name, branch = '', item }: Operation): LoggedOperation {
+  #getOrCreateOperation({ at, kind, name, branch = '', item, scope }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
     const logged: LoggedOperation = {
@@ -246,6 +247,7 @@ export class StepLog {
       failures: 0,
       failedAttempts: 0,
       ...(item && { item }),
+      ...(scope !== undefined && { scope }),
     };
     this.operations.set(at, logged);
     this.hasNumbered ||= at < ITEMS && isNumbered(logged);

@@ -31,6 +31,8 @@ export interface Operation {
   /** The hash of its data, for an operation that has some. See `data-hash.ts`. */
   readonly dataHash?: string;
   readonly item?: ItemPosition;
+  /** The tool call that started it. The scope of a nested call begins with that of the outer one. */
+  readonly scope?: string;
 }
 
 /** The item of a `ctx.map` that an operation belongs to, and the operation's position within it. See `map-items.ts`. */
@@ -350,10 +352,11 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch, dataHash, item }: Operation): Operation {
+export function operationIdentity({ at, kind, name, branch, dataHash, item, scope }: Operation): Operation {
   const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
   const placed = item === undefined ? identity : { ...identity, item };
-  return dataHash === undefined ? placed : { ...placed, dataHash };
+  const scoped = scope === undefined ? placed : { ...placed, scope };
+  return dataHash === undefined ? scoped : { ...scoped, dataHash };
 }
 
 /** How a step's error is shown to people. */

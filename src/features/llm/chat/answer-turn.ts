@@ -43,6 +43,8 @@ export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<It
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
   /** Lets all users who name the same chat through `forUser` share one history. Default: false. */
   readonly group?: boolean;
+  /** As for a contract: a message that is sent again after a restore gives its tools the same idempotency keys. Default: false. */
+  readonly stableKeys?: boolean;
   /**
    * Receives each message of a user, and each answer when it has ended, for your own database. A crash or a retry can repeat a
    * call, so write by the message's id. Default: none.

@@ -35,7 +35,7 @@ export interface UnfinishedTurn extends Pick<ChatMessage, 'messageId' | 'replace
   readonly exchange?: { readonly text: string; readonly answer: string };
 }
 
-export function chatContract(name: string, isGroup = false): Contract<ChatMessage, string> {
+export function chatContract(name: string, isGroup = false, stableKeys = false): Contract<ChatMessage, string> {
   const identity = { messageId: Type.Optional(Type.String()), replaces: Type.Optional(Type.Boolean()) };
   const exchange = Type.Optional(Type.Object({ text: Type.String(), answer: Type.String() }));
   // An SDK would fetch any other URL than a data URL.
@@ -55,7 +55,7 @@ export function chatContract(name: string, isGroup = false): Contract<ChatMessag
     unfinished: Type.Optional(Type.Array(Type.Object({ id: Type.String(), ...identity, exchange }))),
   };
   const schema = Type.Object(fields, { anyOf: [{ properties: { text: { minLength: 1 } } }, { required: ['files'] }] });
-  const contract = defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
+  const contract = defineContract(name, schema, { orderingKey: 'chat', user: 'user', stableKeys, result: Type.String() });
   const threads: Threaded['threads'] = isGroup ? 'group' : 'private';
   return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads });
 }

@@ -50,6 +50,7 @@ const CHAT_RULES: Readonly<Record<keyof ChatOptions<unknown>, OptionRule>> = {
   messageMetadata: is.function,
   memory: aChatMemory,
   group: is.boolean,
+  stableKeys: is.boolean,
   onMessage: is.function,
 };
 
@@ -76,7 +77,7 @@ export function defineChat<Item, O extends DurableOptions>(
   const pick = (keys: readonly string[]): object =>
     Object.fromEntries(Object.entries(options).filter(([key]) => keys.includes(key)));
   const own = { chat: pick(Object.keys(CHAT_RULES)), adapter: pick(Object.keys(sdk.rules)) as O };
-  const contract = chatContract(name, options.group);
+  const contract = chatContract(name, options.group, options.stableKeys);
   const definition = { ...LIMITS, ...pick(AGENT_OPTIONS), offers: [contract], state: [] as Turn<Item>[] };
   const defined = agent(name, definition, (message, ctx) => answerTurn(sdk, own, message, ctx as AgentContext<Turn<Item>[]>));
   return { ...defined, contract, mayHaveSummary: options.compact !== undefined };
