@@ -35,7 +35,7 @@ export async function jetStreamPublisher(
       for (const [name, value] of Object.entries(record.headers)) headers.set(name, value);
       try {
         await client.records.publish(sink.subject, record.value, {
-          msgID: `${session.name}/${record.headers['skein-id']}`,
+          msgID: `${session.name}/${record.headers['skein-work-id'] ?? record.id}`,
           headers,
         });
         outcomes.stored(record);

@@ -118,8 +118,8 @@ function toRecord(
   const value = isTombstone ? null : data;
   return {
     // Includes the time, because a recreated stream repeats its sequence numbers.
-    id: headers?.get('skein-id') || `${seq}/${timestamp}`,
-    identity: (headers?.get('skein-message-id') && headers.get('skein-id')) || `${subject}/${seq}/${timestamp}`,
+    id: headers?.get('skein-work-id') || headers?.get('skein-id') || `${seq}/${timestamp}`,
+    identity: headers?.get('skein-work-id') || `${subject}/${seq}/${timestamp}`,
     position: `sequence ${seq}`,
     traceparent: headers?.get('traceparent'),
     raw: { topic: subject, partition: 0, offset: seq, timestamp, key: null, headers: Object.fromEntries(entries), value },

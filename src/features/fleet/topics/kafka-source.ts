@@ -279,9 +279,9 @@ function toRecord(
   const headers = Object.fromEntries(record.headers.map(([name, value]) => [String(name), value ?? new Uint8Array()]));
   return {
     // Includes the time, because a recreated topic repeats its offsets.
-    id: header('skein-id') || `${partition}/${offset}/${created}`,
+    id: header('skein-work-id') || header('skein-id') || `${partition}/${offset}/${created}`,
     // A producer chooses the time, so only the topic's id is sure to differ.
-    identity: (header('skein-message-id') && header('skein-id')) || `${log}/${partition}/${offset}/${created}`,
+    identity: header('skein-work-id') || `${log}/${partition}/${offset}/${created}`,
     position: `partition ${partition}, offset ${offset}`,
     traceparent: header('traceparent'),
     raw: { topic, partition, offset, timestamp, key: record.key, headers, value: record.value },

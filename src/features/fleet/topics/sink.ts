@@ -155,7 +155,7 @@ function toRecord(
   }: { id: string; workId?: string; type: string; data: unknown; traceparent?: string | undefined },
 ): SinkRecord {
   const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? workId ?? id;
-  const ids = workId === undefined ? { 'skein-id': id } : { 'skein-id': workId, 'skein-message-id': id };
+  const ids = workId === undefined ? { 'skein-id': id } : { 'skein-id': id, 'skein-work-id': workId };
   const headers = { 'skein-type': type, ...(traceparent && { traceparent }), ...ids };
   return { id, key: typeof key === 'string' ? key : JSON.stringify(key), value: JSON.stringify(data), headers };
 }
