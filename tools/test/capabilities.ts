@@ -27,7 +27,7 @@ const PATTERNS = {
     'test/chaos/liars',
     'test/real/member-lifecycle',
     'test/real/member-proxy',
-    'test/real/python-member',
+    'test/real/{member-*,python-member}',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
     'examples/{incident,quorum-vote}/**',
   ],

@@ -47,7 +47,7 @@ export class ProviderWait {
     this.#pauses = supervisor === undefined ? null : new ProviderPauses(places.usageLimits);
   }
 
-  /** Reports the task's progress. Returns the time until which it has to sleep, or null if it may go on, perhaps as the probe. */
+  /** Reports the task's progress. Returns the time until which it has to sleep, or null if it may continue, perhaps as the probe. */
   async admit(): Promise<number | null> {
     const call = this.#call;
     const current = this.#pauses?.isUsed() === true ? await call.findCurrentRun() : null;
