@@ -18,7 +18,8 @@ class LongestFirst extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const durations = readDurations();
     const rank = ({ project }: TestSpecification): number => PROJECT_ORDER.indexOf(project.name);
-    const seconds = ({ moduleId }: TestSpecification): number => durations[relative(process.cwd(), moduleId)] ?? 0;
+    // A file without a recorded duration may be long.
+    const seconds = ({ moduleId }: TestSpecification): number => durations[relative(process.cwd(), moduleId)] ?? Number.MAX_VALUE;
     return Promise.resolve(files.toSorted((a, b) => rank(a) - rank(b) || seconds(b) - seconds(a)));
   }
 }

@@ -38,8 +38,6 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'has 13 loose source files',
   ],
   ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
-  ['test-owners', 'a test without a duration', { 'test/core/a.test.ts': '' }, 'run npm test -- --record test/core/a.test.ts'],
-  ['test-owners', 'the duration of a deleted test', { 'test/durations.json': '{ "a.test.ts": 1 }' }, 'a.test.ts does not exist'],
   [
     'layers',
     'a room below imports one above',

@@ -25,8 +25,6 @@ const PATTERNS = {
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
-    'test/real/member-lifecycle',
-    'test/real/member-proxy',
     'test/real/{member-*,python-member}',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
     'examples/{incident,quorum-vote}/**',

@@ -4,7 +4,6 @@
  */
 import { posix } from 'node:path';
 import { findOwner } from '../test/capabilities.ts';
-import { DURATIONS_FILE } from '../test/durations.ts';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
 import { isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
 import type { Token } from './tokens.ts';
@@ -386,20 +385,11 @@ const testNames: Rule = {
 
 const testOwners: Rule = {
   name: 'test-owners',
-  why: 'A test without an owner is in no full suite, and the longest files must start first.',
-  check: (files) => {
-    const record = byPath(files, DURATIONS_FILE);
-    const durations = parse<Readonly<Record<string, number>>>(record, {});
-    const tests = files.filter(({ path }) => path.endsWith('.test.ts') && !path.startsWith('test/fixtures/'));
-    const unowned = tests.filter(({ path }) => findOwner(path) === null);
-    const untimed = tests.filter(({ path }) => !(path in durations));
-    const stale = Object.keys(durations).filter((path) => byPath(tests, path) === undefined);
-    return [
-      ...unowned.map((file) => file.finding(1, 'no capability owns this file: add it to tools/test/capabilities.ts')),
-      ...untimed.map((file) => file.finding(1, `its duration is not recorded: run npm test -- --record ${file.path}`)),
-      ...stale.map((path) => record!.finding(record!.lineOf(`"${path}"`), `${path} does not exist: remove its line`)),
-    ];
-  },
+  why: 'A test without an owner is in no full suite.',
+  check: (files) =>
+    files
+      .filter(({ path }) => path.endsWith('.test.ts') && !path.startsWith('test/fixtures/') && findOwner(path) === null)
+      .map((file) => file.finding(1, 'no capability owns this file: add it to tools/test/capabilities.ts')),
 };
 
 const dependencies: Rule = {
