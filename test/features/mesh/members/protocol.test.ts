@@ -98,7 +98,7 @@ describe('an operation', () => {
     expect(world.framesAtRoot).toBe(0);
   });
 
-  it('prepares just in time for a distant T, from a declared or a measured time', () => {
+  it('prepares at once for a distant T, whatever time was declared or measured', () => {
     const { world } = mesh([{ name: 'slow', takesMs: 10_000, prepareMs: 10_000 }]);
     const leads = () => {
       const result = world.act('a', { at: world.root.clock() + 100_000, quorum: 1 });
@@ -109,8 +109,8 @@ describe('an operation', () => {
     };
     const cold = leads();
     expect(cold.b1).toBeGreaterThan(99_000);
-    expect(cold.slow).toBeLessThan(20_000);
-    expect(leads().b1).toBeLessThan(5_000);
+    expect(cold.slow).toBeGreaterThan(99_000);
+    expect(leads().b1).toBeGreaterThan(99_000);
   });
 
   it('waits minutes for a member whose prepare is known to take that long', () => {
