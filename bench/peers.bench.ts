@@ -1,7 +1,8 @@
 /**
  * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives every system a fresh directory
  * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
- * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS=http` or `ROWS=idle` measures only those rows.
+ * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS` only one group of rows: `http`, `large`,
+ * `written` or `idle`.
  */
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
@@ -9,7 +10,8 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import { measureIdle } from './peers/idle.ts';
 import { measure, requirePeers, type Round, type System } from './peers/round.ts';
 import { startPostgres, startRedis, startRestate, startSkein } from './peers/servers.ts';
-import { LARGE } from './peers/workload.ts';
+import { LARGE, type Workload } from './peers/workload.ts';
+import { measureWritten } from './peers/written.ts';
 
 const ROUNDS = 3;
 
@@ -38,17 +40,20 @@ const HTTP_METRICS: readonly Metric[] = [
   { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms', target: { ratio: 1 } },
 ];
 const LARGE_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
+  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1.25 } },
   { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
   compiled();
   if (process.env.ROWS === 'idle') return measureIdle();
+  if (process.env.ROWS === 'written') return measureWritten();
   requirePeers();
-  if (process.env.ROWS === 'http') return measureHttp();
+  if (process.env.ROWS === 'http')
+    return measureRows(HTTP_METRICS, [OVER_HTTP, ...SYSTEMS.filter(({ name }) => name === 'Restate')]);
   const wanted = process.env.SYSTEMS?.split(',');
   const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
+  if (process.env.ROWS === 'large') return measureRows(LARGE_METRICS, systems, LARGE);
   const small: Results = systems.map((system) => ({ system, rounds: [] }));
   const large: Results = systems.map((system) => ({ system, rounds: [] }));
   const overHttp: Round[] = [];
@@ -63,15 +68,16 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
     ...METRICS.flatMap((metric) => compare(metric, small)),
     ...HTTP_METRICS.map((metric) => compare(metric, http)[0]!),
     ...LARGE_METRICS.map((metric) => compare(metric, large)[0]!),
+    ...(await measureWritten()),
     ...(await measureIdle()),
   ];
 }
 
-async function measureHttp(): Promise<Measurement[]> {
-  const systems = [OVER_HTTP, ...SYSTEMS.filter(({ name }) => name === 'Restate')];
+async function measureRows(metrics: readonly Metric[], systems: readonly System[], workload?: Workload): Promise<Measurement[]> {
   const results: Results = systems.map((system) => ({ system, rounds: [] }));
-  for (let round = 1; round <= ROUNDS; round++) for (const { system, rounds } of results) rounds.push(await measure(system));
-  return HTTP_METRICS.map((metric) => compare(metric, results)[0]!);
+  for (let round = 1; round <= ROUNDS; round++)
+    for (const { system, rounds } of results) rounds.push(await measure(system, workload));
+  return metrics.map((metric) => compare(metric, results)[0]!);
 }
 
 /** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */

@@ -1,10 +1,35 @@
+import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
+import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
-import { tablesWith } from '../features/fleet/erasure.ts';
+import { rotateKeys } from '../../src/features/fleet/cluster/security/keyring.ts';
+import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { pruneCluster } from '../../src/operations/ledger/cluster.ts';
+import { migrate } from '../../src/runtime/postgres/index.ts';
+import { wholeValueSql } from '../../src/runtime/postgres/large-value-tables.ts';
+import { cli, expectVerified, tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
+
+const TEXT = 'Quixobar said: "é\\語"\n🧶\u0001\\'.repeat(300);
+const VALUES = [
+  TEXT,
+  TEXT,
+  JSON.stringify({ nested: JSON.stringify([TEXT]) }),
+  { [TEXT]: `{"unfinished":"${TEXT}` },
+  Array.from({ length: 200 }, (_, n) => ({ role: 'user', content: `line "${n}"\n` })),
+  `\u0001\u00010${'a'.repeat(32)}\u0001`,
+];
+const Keep = defineContract('keep', Type.Object({ who: Type.String(), n: Type.Integer(), value: Type.Unknown() }), {
+  user: 'who',
+});
+const keeper = agent('keeper', { offers: [Keep] }, async ({ value }, ctx) => {
+  const stored = await ctx.step('store', () => value);
+  await ctx.waitForSignal('go');
+  return [value, stored];
+});
+const waiting = fleet({ name: 'shop', agents: [keeper] });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload', { timeout: 120_000 }, () => {
   const servers = useCluster();
@@ -12,28 +37,128 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
   async function newPlace() {
     const cluster = await servers.create({ partitions: 1 });
     let link = null;
-    const database = async () => (await (link ??= cluster.link({ fleet: 'shop' }))).database;
+    const linked = () => (link ??= cluster.link({ fleet: 'shop' }));
+    const database = async () => (await linked()).database;
     const query = async (sql, values?) => (await database()).query(sql, values);
     return {
       ...clusterPlace(cluster),
       holders: async (mark) => tablesWith(await database(), mark),
-      tablesOfRecords: async (text) =>
-        (await query('SELECT "table" FROM skein.record WHERE strpos(value, $1) > 0', [text])).map(({ table }) => table),
-      // The rows are compressed, and a random payload only to the size of its bytes.
-      journalCopies: async (text) => {
-        const [{ bytes }] = await query('SELECT sum(length(inputs) + length(writes)) AS bytes FROM skein.journal');
-        return Math.floor(Number(bytes) / Buffer.from(text, 'base64').length);
-      },
+      cluster,
+      database,
+      query,
+      references: async () => (await query('SELECT refs FROM skein.large_value ORDER BY refs')).map(({ refs }) => refs),
+      prune: async () => pruneCluster(await linked(), { host: null, before: Date.now(), dryRun: false }),
     };
   }
 
   storedCopiesTests(newPlace);
 
-  it('a payload that is the input, the result of three steps and the result is in four records and three journal rows', async () => {
+  it('a payload that is the input, the result of three steps and the result is stored once for each message', async () => {
     const place = await newPlace();
-    const { item, inFlight, finished } = await countCopies(place, place.tablesOfRecords);
-    expect([inFlight.toSorted(), finished]).toEqual([['activity', 'payload', 'step'], ['result']]);
-    expect(await place.journalCopies(item.text)).toBe(3);
+    const { app, item, inFlight, finished } = await countCopies(place, place.holders);
+    expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);
+    await app.call(Process, { ...item, who: 'bob' });
+    // The result, and three journal rows.
+    expect(await place.references()).toEqual([4, 4]);
+    await app.forgetUser('ann');
+    expect(await place.references()).toEqual([4]);
+    await place.prune();
+    expect(await place.references()).toEqual([1]);
+    await expectVerified(place);
+    await app.forgetUser('bob');
+    expect(await place.references()).toEqual([]);
+  });
+
+  it('any value is whole in the view, in a search, after a pruning and after a restart', async () => {
+    const place = await newPlace();
+    const first = await place.open(waiting);
+    await Promise.all(VALUES.map((value, n) => first.send(Keep, { who: `user ${n % 2}`, n, value }, { id: `job ${n}` })));
+    await until(async () => (await place.query("SELECT FROM skein.messages WHERE state = 'waiting'")).length === VALUES.length);
+    await place.query(
+      'CREATE ROLE reporting; GRANT USAGE ON SCHEMA skein TO reporting; GRANT SELECT ON skein.messages TO reporting',
+    );
+    const shown = await (
+      await place.database()
+    ).transaction(async (transaction) => {
+      await transaction.query('SET LOCAL ROLE reporting');
+      return transaction.query("SELECT data FROM skein.messages ORDER BY data->'n'");
+    });
+    expect(shown.map(({ data }) => data.value)).toEqual(VALUES);
+    expect((await cli(place, 'explain', 'job 0')).out).toContain('Quixobar');
+    expect((await cli(place, 'messages', '--user', 'user 0')).messages).toHaveLength(VALUES.length / 2);
+    await place.query('UPDATE skein.record SET value = value; UPDATE skein.journal SET writes = writes');
+    await place.prune();
+    await first.close();
+    const app = await place.open(waiting);
+    await app.forgetUser('user 1');
+    for (const n of [0, 2, 4]) {
+      await app.signal(`job ${n}`, 'go', null);
+      expect(await app.result(`job ${n}`)).toEqual([VALUES[n], VALUES[n]]);
+    }
+    await expectVerified(place);
+    await app.forgetUser('user 0');
+    expect(await place.references()).toEqual([]);
+  });
+
+  it('prunings and erasures beside commits lose no value and leave none', async () => {
+    const place = await newPlace();
+    const app = await place.open(pipeline().definition);
+    const send = (who) => Promise.all(Array.from({ length: 12 }, () => app.call(Process, newItem(who))));
+    for (const who of ['ann', 'bob', 'cat']) {
+      await Promise.all([send(who), send('dan')]);
+      await Promise.all([send('dan'), app.forgetUser(who), place.prune()]);
+    }
+    await place.prune();
+    await expectVerified(place);
+    expect(await place.references()).toEqual(Array.from({ length: 72 }, () => 1));
+  });
+
+  it.each(["UPDATE skein.large_value SET value = 'x' || value", 'DELETE FROM skein.large_value'])(
+    'verification detects %s',
+    async (damage) => {
+      const place = await newPlace();
+      const app = await place.open(pipeline().definition);
+      await app.call(Process, newItem());
+      await app.close();
+      await place.query(damage);
+      expect(await cli(place, 'verify', '--all')).toMatchObject({
+        code: 1,
+        out: expect.stringContaining('were changed in the journal'),
+      });
+    },
+  );
+
+  it('a key that is added later encrypts the shared values, which outlast its rotation', async () => {
+    const place = await newPlace();
+    const plain = await place.open(waiting);
+    await plain.send(Keep, { who: 'ann', n: 0, value: VALUES[0] }, { id: 'job' });
+    await plain.close();
+    expect(await place.holders('Quixobar')).toContain('large_value');
+    const keySource = `file:${place.cluster.write('key', randomBytes(32).toString('base64'))}`;
+    const app = await place.open(waiting, { security: { keySource } });
+    await until(async () => (await place.holders('Quixobar')).length === 0);
+    await rotateKeys(await place.database(), 'shop', keySource);
+    await app.signal('job', 'go', null);
+    expect(await app.result('job')).toEqual([VALUES[0], VALUES[0]]);
+    expect([await place.holders('Quixobar'), await place.references()]).toEqual([[], []]);
+    await expectVerified({ flags: ['--home', place.home] });
+  });
+
+  it('the store shares no value until the nodes and commands of 0.4.0 are refused', async () => {
+    const place = await newPlace();
+    const { database } = await place.cluster.join('other');
+    const settings = await ensureFleetSettings(database, 'shop', place.cluster.settings);
+    const features = FEATURES.filter((feature) => feature !== 'large-values');
+    const old = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {}, features };
+    const writeOld = () => writeNode(database, { ...settings, leaseMs: 3_600_000 }, old);
+    await writeOld();
+    const app = await place.open(pipeline().definition);
+    const isShared = async () => (await app.call(Process, newItem()).then(place.references)).length > 0;
+    expect(await isShared()).toBe(false);
+    await removeNode(database, 'shop', 's');
+    await until(isShared);
+    await expect(writeOld()).rejects.toThrow('(large-values)');
+    await expect(migrate(database, 'history', ['its only step'], undefined, 2)).rejects.toThrow('use a newer Skein');
   });
 
   it('steps share no value until the last node of an earlier release has left', async () => {
@@ -43,7 +168,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     const old = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {} };
     await writeNode(database, { ...settings, leaseMs: 3_600_000 }, old);
     let copies = 0;
-    const count = `SELECT 1 FROM skein.record WHERE "table" = 'step' AND length(value) > 20000`;
+    const count = `SELECT 1 FROM skein.record r WHERE "table" = 'step' AND length(${wholeValueSql('r')}) > 20000`;
     const app = await cluster.open(pipeline(async () => (copies = (await database.query(count)).length)).definition);
     const stepCopies = () => app.call(Process, newItem()).then(() => copies);
     expect(await stepCopies()).toBe(3);

@@ -14,6 +14,7 @@ import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
 import { compressRow } from './journal-compression.ts';
+import { packIds, shareValues } from './large-values.ts';
 
 const COMMITS_MAX = 1000;
 export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;
@@ -67,6 +68,8 @@ export interface SealedGroup {
   /** The indexes of ledger entries from earlier groups whose bodies are to be erased. */
   readonly erased: readonly [index: number][];
   readonly journal: readonly JournalRow[];
+  /** The large values that the rows refer to. Some may be stored already. */
+  readonly values: readonly [id: Uint8Array, value: Uint8Array][];
 }
 
 export class CommitGroup {
@@ -77,6 +80,10 @@ export class CommitGroup {
   readonly #packet: Packet;
   /** The last write of each record, because one statement may not change a row twice. */
   readonly #writes = new Map<string, RecordWrite>();
+  readonly #values = new Map<string, Uint8Array>();
+  /** The ids of the large values that each commit refers to, by its sequence. */
+  readonly #valueIds = new Map<number, Uint8Array>();
+  #valueBytes = 0;
 
   constructor(tenure: Tenure, first: number) {
     this.#tenure = tenure;
@@ -85,7 +92,11 @@ export class CommitGroup {
   }
 
   get isFull(): boolean {
-    return this.last - this.first + 1 >= COMMITS_MAX || this.#packet.length >= GROUP_BYTES_MAX;
+    return this.last - this.first + 1 >= COMMITS_MAX || this.#bytes >= GROUP_BYTES_MAX;
+  }
+
+  get #bytes(): number {
+    return this.#packet.length + this.#valueBytes;
   }
 
   add(commit: Commit, journal: JournalTexts | undefined): void {
@@ -94,17 +105,31 @@ export class CommitGroup {
     for (const write of commit.writes) this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
   }
 
+  /** Like `add`, but stores references instead of large values. */
+  addSharing(commit: Commit, journal: JournalTexts): void {
+    if (journal.full === null) return this.add(commit, journal);
+    const { inputs, writes, values } = shareValues(journal.full, commit.writes);
+    this.add({ ...commit, writes }, { ...journal, full: inputs });
+    if (values.size > 0) this.#valueIds.set(commit.sequence, packIds(values));
+    for (const [id, value] of values) {
+      if (!this.#values.has(id)) this.#valueBytes += value.length;
+      this.#values.set(id, value);
+    }
+  }
+
   /**
    * Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. A compressed
-   * journal row is stored in `inputs`, and its `writes` is empty.
+   * journal row is stored in `inputs`, and its `writes` has only the ids of its large values.
    */
   seal(compresses = false): SealedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
     const entries = new EntryRows(range);
     const journal: JournalRow[] = [];
     const addRow = (commit: number, kind: number, inputs: Uint8Array, writes: Uint8Array): void => {
-      if (compresses) journal.push([this.first + commit, kind, compressRow({ inputs, writes }), EMPTY_BYTES]);
-      else journal.push([this.first + commit, kind, inputs, writes]);
+      const sequence = this.first + commit;
+      const ids = kind === 0 ? this.#valueIds.get(sequence) : undefined;
+      if (compresses || ids !== undefined) journal.push([sequence, kind, compressRow({ inputs, writes }), ids ?? EMPTY_BYTES]);
+      else journal.push([sequence, kind, inputs, writes]);
     };
     unpack(this.#packet.take(), this.#packet.length, {
       onWrite: () => {},
@@ -136,7 +161,8 @@ export class CommitGroup {
       range.size,
       Buffer.from(range.root()),
     ];
-    return { bytes: this.#packet.length, fence, puts, deletions, entries: entries.rows, erased: entries.erased, journal };
+    const values: SealedGroup['values'] = Array.from(this.#values, ([name, value]) => [Buffer.from(name, 'hex'), value]);
+    return { bytes: this.#bytes, fence, puts, deletions, entries: entries.rows, erased: entries.erased, journal, values };
   }
 }
 

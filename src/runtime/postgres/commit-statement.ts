@@ -13,7 +13,7 @@ import type { SealedGroup } from './commit-group.ts';
 import type { Queryable } from './database.ts';
 import type { Prepared } from './session.ts';
 
-const sql = (condition: string): string => `
+const sql = (condition: string, more: string): string => `
   WITH fence AS (
     UPDATE skein.host h SET commit_sequence = g.last, committed_at = greatest(h.committed_at, $1), ledger_length = g.length, ledger_root = g.root
     FROM unnest($2::integer[], $3::integer[], $4::bigint[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
@@ -41,27 +41,38 @@ const sql = (condition: string): string => `
     INSERT INTO skein.journal SELECT id, incarnation, sequence, class, inputs, writes
     FROM fence JOIN unnest($29::integer[], $30::bigint[], $31::smallint[], $32::bytea[], $33::bytea[])
       AS j (n, sequence, class, inputs, writes) USING (n)
-  ) SELECT n FROM fence`;
+  )${more} SELECT n FROM fence`;
 
-// Both statements are prepared, because planning them takes longer than running them.
-export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('') };
+const STORE_VALUES = `, shared AS (
+    INSERT INTO skein.large_value SELECT id, name, convert_from(value, 'UTF8')
+    FROM fence JOIN unnest($34::integer[], $35::bytea[], $36::bytea[]) AS v (n, name, value) USING (n) ON CONFLICT DO NOTHING
+  )`;
 /**
- * The statement for several groups. It skips any host that another transaction has locked, so that one locked host neither delays
- * the other groups nor causes a deadlock.
+ * The statement for several groups skips any host that another transaction has locked, so that one locked host neither delays the
+ * other groups nor causes a deadlock.
  */
-const COMMIT_GROUPS: Prepared = {
-  name: 'skein_commit_groups',
-  text: sql('AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))'),
-};
+const IS_UNLOCKED = 'AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))';
+
+// The statements are prepared, because planning them takes longer than running them. Even a part without rows takes time, so only
+// groups with large values get the part that stores them.
+export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('', '') };
+const COMMIT_GROUPS: Prepared = { name: 'skein_commit_groups', text: sql(IS_UNLOCKED, '') };
+const COMMIT_LARGE_GROUP: Prepared = { name: 'skein_commit_large_group', text: sql('', STORE_VALUES) };
+const COMMIT_LARGE_GROUPS: Prepared = { name: 'skein_commit_large_groups', text: sql(IS_UNLOCKED, STORE_VALUES) };
 
 /** Resolves with whether the group was written. */
 export async function writeGroup(database: Queryable, group: SealedGroup): Promise<boolean> {
-  return (await database.query(COMMIT_GROUP, parameters([group]))).length === 1;
+  return (await database.query(hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP, parameters([group]))).length === 1;
 }
 
 /** Resolves with the groups that were written. */
 export async function writeGroups(database: Queryable, groups: readonly SealedGroup[]): Promise<ReadonlySet<SealedGroup>> {
-  return new Set((await database.query<{ n: number }>(COMMIT_GROUPS, parameters(groups))).map(({ n }) => groups[n]!));
+  const statement = groups.some(hasValues) ? COMMIT_LARGE_GROUPS : COMMIT_GROUPS;
+  return new Set((await database.query<{ n: number }>(statement, parameters(groups))).map(({ n }) => groups[n]!));
+}
+
+function hasValues({ values }: SealedGroup): boolean {
+  return values.length > 0;
 }
 
 function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
@@ -85,5 +96,6 @@ function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
     ...columns(({ entries }) => entries, 'ibbbbb'),
     ...columns(({ erased }) => erased, 'i'),
     ...columns(({ journal }) => journal, 'iibb'),
+    ...(groups.some(hasValues) ? columns(({ values }) => values, 'bb') : []),
   ];
 }

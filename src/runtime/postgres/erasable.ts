@@ -12,7 +12,8 @@ import { inSnapshot, readableRow, type Span, type StoredHost, WHOLE_LOG } from '
 import { sweepBlobs } from './prune-blobs.ts';
 import { readRecords } from './records.ts';
 import { postgresSearch } from './search-tables.ts';
-import { compressRow, isCompressedRow } from './journal-compression.ts';
+import { isCompressedRow } from './journal-compression.ts';
+import { recompressRow } from './large-values.ts';
 
 const PAGE_ROWS = 5000;
 /** The links to the blobs that were stored for a user more than `$3` ms ago. It is an age because the database's clock may differ. */
@@ -92,11 +93,14 @@ async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedP
   const select = `SELECT inputs, writes FROM skein.journal WHERE ${where} FOR UPDATE`;
   const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, rowKey);
   if (stored === undefined) return; // pruned meanwhile
-  const row = readableRow(host, { incarnation, sequence, class: kind, ...stored });
+  const row = await readableRow(transaction, host, { incarnation, sequence, class: kind, ...stored });
   const { inputs, writes } = withoutParts(row, parts.slice(3), host.cipher);
   const storedInputs = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(asBuffer(inputs).toString()));
-  const columns = isCompressedRow(stored.inputs)
-    ? [compressRow({ inputs: storedInputs, writes }), Buffer.alloc(0)]
-    : [storedInputs, writes];
-  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...rowKey, ...columns]);
+  const remaining = { inputs: storedInputs, writes };
+  const columns = isCompressedRow(stored.inputs) ? recompressRow(remaining, stored.writes) : remaining;
+  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [
+    ...rowKey,
+    columns.inputs,
+    columns.writes,
+  ]);
 }

@@ -7,7 +7,7 @@ import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import type { Database, Queryable } from './database.ts';
-import { decompressRow } from './journal-compression.ts';
+import { expandRow } from './large-values.ts';
 
 const PAGE_BYTES = 2 * 2 ** 20;
 const [FIRST_ROWS, ROWS_MAX] = [16, 500];
@@ -164,12 +164,12 @@ export async function* journalIn(transaction: Queryable, host: StoredHost, { aft
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j
     WHERE host = $1 AND (j.incarnation, j.sequence) > ($2, $3) AND (j.incarnation, j.sequence) <= ($4, $5)
     ORDER BY j.incarnation, j.sequence, class`;
-  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last])) yield readableRow(host, row);
+  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last]))
+    yield await readableRow(transaction, host, row);
 }
 
-/** Decompresses a stored journal row, and decrypts its inputs. */
-export function readableRow(host: StoredHost, stored: JournalRow): JournalRow {
-  // A compressed row has nothing in `writes`. If it does, the row was changed and must not pass as intact.
-  const { inputs, writes } = (stored.writes.length === 0 ? decompressRow(stored.inputs) : null) ?? stored;
+/** Decompresses a stored journal row, resolves its references, and decrypts its inputs. */
+export async function readableRow(transaction: Queryable, host: StoredHost, stored: JournalRow): Promise<JournalRow> {
+  const { inputs, writes } = (await expandRow(transaction, host.id, stored)) ?? stored;
   return { ...stored, inputs: decrypted(host, inputs), writes };
 }

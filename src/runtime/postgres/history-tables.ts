@@ -4,7 +4,7 @@
 import type { Database } from './database.ts';
 import { migrate } from './migrate.ts';
 import { migrateStore } from './store-tables.ts';
-import { VIEWS } from './views.ts';
+import { VIEWS, VIEWS_WITH_LARGE_VALUES } from './views.ts';
 
 /**
  * The SQL condition for ledger entries of kind `erasure`, which is the header's second byte. Prunings are recorded under this
@@ -70,14 +70,18 @@ const SAVED_STEPS = [
 ];
 
 /**
- * This version of the component `history` changes no table. It says that the journal may have compressed rows, and is set only
- * after a rolling upgrade. A new entry in `STEPS` must come after an empty one for it.
+ * These versions of the component `history` change no table. Each says that rows may have the format of a feature, and is set only
+ * after a rolling upgrade. A new entry in `STEPS` must come after an empty one for each.
  */
-export const COMPRESSED_HISTORY = 2;
+export const HISTORY_VERSIONS: ReadonlyMap<string, number> = new Map([
+  ['compressed-journal', 2],
+  ['large-values', 3],
+]);
 
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
-  await migrate(database, 'history', STEPS, undefined, COMPRESSED_HISTORY);
+  await migrate(database, 'history', STEPS, undefined, Math.max(...HISTORY_VERSIONS.values()));
+  await migrate(database, 'views', [VIEWS_WITH_LARGE_VALUES]);
   await migrate(database, 'search', SEARCH_STEPS);
   await migrate(database, 'saved-checkpoints', SAVED_STEPS);
 }

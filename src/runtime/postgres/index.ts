@@ -25,7 +25,7 @@ export {
   FLEET_REALM,
   OF_FLEET,
 } from './history-rows.ts';
-export { COMPRESSED_HISTORY, migrateHistory } from './history-tables.ts';
+export { HISTORY_VERSIONS, migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
 export { postgresErasable } from './erasable.ts';
 export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';
@@ -33,6 +33,7 @@ export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { contradictsWitness, nodeWitnessPath, witnessLedgers } from './witness.ts';
 export { type ImportedStore, importStore, storeFingerprint } from './import.ts';
+export { inlineLargeValues } from './large-value-inlining.ts';
 export { byteaArray } from './array-parameter.ts';
 export { postgresSearch } from './search-tables.ts';
 export { PostgresHistory } from './history.ts';

@@ -26,6 +26,7 @@ import {
   streamRows,
   WHOLE_LOG,
 } from './history-rows.ts';
+import { wholeValueSql } from './large-value-tables.ts';
 import { openCheckpoint, recordedKeys, resumePoint } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
@@ -156,7 +157,7 @@ async function checkJournal(
   for await (const entry of entriesIn(snapshot, head, entries)) if (check.entry(entry)) await checkRowsUpToDigest();
   check.endLedger();
   await checkRowsUpToDigest();
-  const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
+  const records = `SELECT room, "table", key, version, ${wholeValueSql('r')} AS value FROM skein.record r WHERE host = $1`;
   const written = [...check.written.values()];
   const byKey = `${records} AND (room, "table", key) IN (SELECT * FROM unnest($2::text[], $3::text[], $4::bytea[]))`;
   const keys = [written.map(({ room }) => room), written.map(({ table }) => table), written.map(({ key }) => Buffer.from(key))];
@@ -216,7 +217,7 @@ export async function verifyBlobs(
   // Finds blobs that a record refers to but that do not exist. A dead letter contains its message as a JSON string, so its quotes
   // are unescaped first.
   const missing = `
-    SELECT DISTINCT named[1] AS sha256 FROM skein.record r,
+    SELECT DISTINCT named[1] AS sha256 FROM (SELECT host, "table", ${wholeValueSql('stored')} AS value FROM skein.record stored) r,
       regexp_matches(CASE WHEN "table" = 'dead' THEN replace(value, chr(92) || '"', '"') ELSE value END, $3, 'g') AS named
     WHERE r.host IN (SELECT id FROM skein.host WHERE ${OF_FLEET}) AND strpos(value, $4) > 0
       AND NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $2 AND sha256 = named[1]) LIMIT ${FINDINGS_MAX}`;

@@ -20,6 +20,7 @@ import {
   type StoredHost,
   WHOLE_LOG,
 } from './history-rows.ts';
+import { wholeValueSql } from './large-value-tables.ts';
 import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
@@ -113,7 +114,7 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
  */
 async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
   const { cipher } = host;
-  const records = 'SELECT key, value FROM skein.record WHERE host = $1';
+  const records = `SELECT key, ${wholeValueSql('r')} AS value FROM skein.record r WHERE host = $1`;
   for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
     yield* [cipher?.decrypt(value) ?? value, key.toString()];
   // The keys of unfinished work, whose journal rows a pruning keeps.

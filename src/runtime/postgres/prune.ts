@@ -34,10 +34,13 @@ import {
   WHOLE_LOG,
 } from './history-rows.ts';
 import { IS_ERASURE } from './history-tables.ts';
+import { wholeValueSql } from './large-value-tables.ts';
 import { collapseLedger } from './prune-collapse.ts';
 import { postgresSearch } from './search-tables.ts';
 
 const STATEMENT_ROWS = 2000;
+/** Commits wait while the large values of deleted journal rows are released. */
+const STATEMENT_BYTES = 16 * 2 ** 20;
 /** The kinds of ledger entries that do not hold back `settled`. The index of `IS_ERASURE` finds the entries of old prunings. */
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
@@ -113,7 +116,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
 /** Returns the keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
 export async function openKeys(snapshot: Queryable, { realm, name, cipher }: StoredHost): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
-  const query = `SELECT key, value FROM skein.record
+  const query = `SELECT key, ${wholeValueSql('r')} AS value FROM skein.record r
     WHERE host = ANY (ARRAY(SELECT id FROM skein.host WHERE ${OF_FLEET})) AND room = $3 AND "table" = $4`;
   for (const [actor, table] of OPEN_TABLES)
     for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, query, [
@@ -178,7 +181,9 @@ async function pruneLedger(database: Database, host: StoredHost, { pruned }: Pru
 
 function pruneJournal(database: Database, host: StoredHost, { before }: PruneRecord, signal?: AbortSignal): Promise<void> {
   const batch: (readonly [incarnation: number, sequence: number, kind: number])[] = [];
+  let bytes = 0;
   const flush = async (): Promise<void> => {
+    bytes = 0;
     const rows = batch.splice(0);
     await database.query(
       `DELETE FROM skein.journal j USING unnest($2::bigint[], $3::bigint[], $4::smallint[]) AS old (incarnation, sequence, class)
@@ -189,7 +194,8 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
   return inSnapshot(database, async (snapshot) => {
     for await (const row of expiredRows(snapshot, host, before, await openKeys(snapshot, host))) {
       signal?.throwIfAborted();
-      if (batch.push([row.incarnation, row.sequence, row.class]) === STATEMENT_ROWS) await flush();
+      bytes += journalRowBytes(row);
+      if (batch.push([row.incarnation, row.sequence, row.class]) === STATEMENT_ROWS || bytes >= STATEMENT_BYTES) await flush();
     }
     await flush();
   });

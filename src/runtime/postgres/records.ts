@@ -1,9 +1,10 @@
 /** Reads one host's records and ledger entries from PostgreSQL through their primary keys. */
-import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../core/ports/index.ts';
+import { type LedgerEntry, type StoredWrite, StoreError, type StoreQuery, type TableName } from '../../core/ports/index.ts';
 import { compareRecords } from '../embedded/store/database.ts';
 import type { Queryable } from './database.ts';
+import { MARK, wholeValueSql } from './large-value-tables.ts';
 
-const OF_TABLE = 'SELECT key, version, value FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3';
+const OF_TABLE = 'FROM skein.record r WHERE host = $1 AND room = $2 AND "table" = $3';
 const ENTRIES = 'SELECT index, header, body_hash, body, leaf, nodes FROM skein.ledger_entry WHERE host = $1';
 /** Lists a host's tables, with one index seek for each. */
 const TABLES = `WITH RECURSIVE found AS (
@@ -31,7 +32,15 @@ interface EntryRow extends Omit<LedgerEntry, 'index' | 'bodyHash'> {
 export async function readRecords(from: Queryable, host: number, query: StoreQuery): Promise<StoredWrite[]> {
   const { room, table } = query;
   const select = async (condition: string, ...values: unknown[]): Promise<StoredWrite[]> => {
-    const rows = await from.query<RecordRow>(`${OF_TABLE} AND ${condition}`, [host, room, table, ...values]);
+    const read = (value: string): Promise<RecordRow[]> =>
+      from.query(`SELECT key, version, ${value} AS value ${OF_TABLE} AND ${condition}`, [host, room, table, ...values]);
+    // The plain query is quicker to plan, and works before an upgrade too. The second reads records and values in one snapshot.
+    let rows = await read('value');
+    if (rows.some(({ value }) => value.startsWith(MARK))) {
+      rows = await read(wholeValueSql('r'));
+      const damaged = rows.find(({ value }) => value.includes(MARK));
+      if (damaged !== undefined) throw lostValueError(table, damaged.key);
+    }
     return rows.map(({ key, version, value }) => ({ room, table, key: key.toString(), version, value }));
   };
   if ('keys' in query) {
@@ -43,6 +52,14 @@ export async function readRecords(from: Queryable, host: number, query: StoreQue
   const next = query.after === undefined ? prefix : Buffer.from(`${query.after}\0`);
   const start = Buffer.compare(next, prefix) > 0 ? next : prefix;
   return select('key >= $4 AND key < $5 ORDER BY key LIMIT $6', start, Buffer.concat([prefix, ABOVE_TEXT]), query.limit);
+}
+
+export function lostValueError(table: string, key: Buffer): StoreError {
+  const record = `${table}/${key.toString()}`;
+  return new StoreError(
+    'corrupt',
+    `the record ${record} has lost a large value: keep the database as evidence and run skein verify`,
+  );
 }
 
 /** Returns all records except those of the `cold` tables, sorted by actor, table and key. */

@@ -3,6 +3,7 @@
  * is the views.
  */
 import type { Database, Queryable } from './database.ts';
+import { LARGE_VALUE_STEPS } from './large-value-tables.ts';
 import { migrateLetterOrder } from './letter-order.ts';
 import { migrate } from './migrate.ts';
 
@@ -55,4 +56,5 @@ export async function migrateStore(database: Database, within?: Queryable): Prom
   await migrate(database, 'store', STEPS, within);
   await migrateLetterOrder(database, within);
   await migrate(database, 'blob-users', BLOB_USER_STEPS, within);
+  await migrate(database, 'large-values', LARGE_VALUE_STEPS, within);
 }

@@ -107,7 +107,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     // Starts a new group if none is waiting, or if the last one is full.
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
-    const { cipher, journal, realm, host } = this.#options;
+    const { cipher, journal, realm, host, sharesLargeValues } = this.#options;
     const encrypted = encryptCommit(cipher, commit);
     if (journal === undefined) group.add(encrypted, undefined);
     else if (realm !== DIGESTED_REALM) group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
@@ -115,7 +115,9 @@ export class PostgresStore implements Store, Ledger, Journal {
       // In the realm of fleets and flows (`DIGESTED_REALM`), each commit adds a digest of itself to the ledger. The digest covers
       // the plaintext and is stored unencrypted, so that an auditor needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
-      group.add({ ...encrypted, entries: [...encrypted.entries, digest] }, encryptJournal(cipher, texts));
+      const digested = { ...encrypted, entries: [...encrypted.entries, digest] };
+      if (cipher == null && sharesLargeValues?.() === true) group.addSharing(digested, texts);
+      else group.add(digested, encryptJournal(cipher, texts));
     }
     dones.push(done);
     session.writing ??= this.#writeAll(session);

@@ -14,7 +14,7 @@ const ENCODINGS = ['UTF8', 'SQL_ASCII'];
 const RECORD = { room: 'trial', table: 'trial', key: 'trial', version: 1, value: '"é – 語 🧶"' };
 /** Matches Skein's own tables. The schema may also contain those of other programs. */
 const OWN_TABLES =
-  '^(host|record|journal|blob|control|region_store|(cluster|control|fleet|history|ledger|memory|mesh|security)_[a-z_]+)$';
+  '^(host|record|journal|blob|large_value|control|region_store|(cluster|control|fleet|history|ledger|memory|mesh|security)_[a-z_]+)$';
 
 /** Rejects with a `StoreError` that names the problem, such as the encoding, a missing privilege or a read-only server. */
 export async function trialCommit(database: Database): Promise<void> {

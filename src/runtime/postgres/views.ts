@@ -3,6 +3,7 @@
  * view, add a new step.
  */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
+import { wholeValueSql } from './large-value-tables.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
 /** Returns SQL that reads a big-endian integer at the byte offset `from` of a ledger entry's header. */
@@ -18,6 +19,24 @@ const BACKSLASH = 'chr(92)';
 const STORABLE = `regexp_replace(
   replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),
   ${BACKSLASH} || ${BACKSLASH} || 'u(0000|d[89a-f][0-9a-f]{2})', ${BACKSLASH} || ${BACKSLASH} || 'ufffd', 'gi')`;
+
+/** `payload` is the value of the record `p`. */
+const messagesView = (payload: string): string => `VIEW skein.messages AS
+    WITH item AS MATERIALIZED (
+      SELECT ${FLEET_AND_PARTITION}, r.host, r.key, skein.json_of(r.value) AS item
+      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'flow' AND r."table" = 'item' WHERE h.realm = 'flow'
+    ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
+    SELECT fleet, partition, right(skein.text_of(key), 32) AS id, left(skein.text_of(key), -33) AS agent, item->>'type' AS type,
+      CASE WHEN jsonb_typeof(item) IS DISTINCT FROM 'object' THEN 'open' WHEN item->>'wait' = 'approval' THEN 'approval'
+        WHEN item->>'wait' = 'suspended' THEN 'waiting' WHEN item->>'running' = 'true' THEN 'running' ELSE 'queued' END AS state,
+      to_timestamp((item->>'at')::numeric / 1000) AS at,
+      (SELECT skein.json_of(skein.json_of(${payload}) #>> '{}')->'data' FROM skein.record p
+        WHERE p.host = item.host AND p.room = 'flow' AND p."table" = 'payload' AND p.key = item.key) AS data
+    FROM item WHERE item->'remote' IS NULL AND substring(key FOR 6) <> 'skein-'
+    UNION ALL
+    SELECT fleet, partition, body->>'message', body->>'agent', body->>'took',
+      CASE WHEN body->'gave_up' IS NULL THEN 'completed' ELSE 'failed' END, at, NULL
+    FROM decision WHERE (body->'said' IS NOT NULL OR body->'gave_up' IS NOT NULL) AND body->>'agent' NOT LIKE 'skein-%'`;
 
 /**
  * Creates the views. They read these stored formats:
@@ -43,22 +62,7 @@ export const VIEWS: string = `
       skein.json_of(skein.text_of(e.body)) AS body, encode(e.leaf, 'hex') AS hash, e.header = '' AS pruned
     FROM skein.ledger_entry e JOIN skein.host h ON h.id = e.host AND h.realm = 'flow';
 
-  CREATE VIEW skein.messages AS
-    WITH item AS MATERIALIZED (
-      SELECT ${FLEET_AND_PARTITION}, r.host, r.key, skein.json_of(r.value) AS item
-      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'flow' AND r."table" = 'item' WHERE h.realm = 'flow'
-    ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
-    SELECT fleet, partition, right(skein.text_of(key), 32) AS id, left(skein.text_of(key), -33) AS agent, item->>'type' AS type,
-      CASE WHEN jsonb_typeof(item) IS DISTINCT FROM 'object' THEN 'open' WHEN item->>'wait' = 'approval' THEN 'approval'
-        WHEN item->>'wait' = 'suspended' THEN 'waiting' WHEN item->>'running' = 'true' THEN 'running' ELSE 'queued' END AS state,
-      to_timestamp((item->>'at')::numeric / 1000) AS at,
-      (SELECT skein.json_of(skein.json_of(p.value) #>> '{}')->'data' FROM skein.record p
-        WHERE p.host = item.host AND p.room = 'flow' AND p."table" = 'payload' AND p.key = item.key) AS data
-    FROM item WHERE item->'remote' IS NULL AND substring(key FOR 6) <> 'skein-'
-    UNION ALL
-    SELECT fleet, partition, body->>'message', body->>'agent', body->>'took',
-      CASE WHEN body->'gave_up' IS NULL THEN 'completed' ELSE 'failed' END, at, NULL
-    FROM decision WHERE (body->'said' IS NOT NULL OR body->'gave_up' IS NOT NULL) AND body->>'agent' NOT LIKE 'skein-%';
+  CREATE ${messagesView('p.value')};
 
   CREATE VIEW skein.dead_letters AS
     WITH dead AS MATERIALIZED (
@@ -75,3 +79,5 @@ export const VIEWS: string = `
     SELECT fleet, partition, body->>'message' AS id, body->>'agent' AS agent, body->>'took' AS type, at,
       (body->'usage'->>'tokens')::numeric AS tokens, (body->'usage'->>'usd')::numeric AS usd
     FROM decision WHERE body->'usage' IS NOT NULL`;
+
+export const VIEWS_WITH_LARGE_VALUES: string = `CREATE OR REPLACE ${messagesView(wholeValueSql('p'))}`;

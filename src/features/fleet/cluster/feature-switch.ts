@@ -3,7 +3,7 @@
  * feature, and a trigger refuses to add or renew a node that lacks it. PostgreSQL has to enforce this, because a node of an earlier
  * release checks nothing.
  */
-import { COMPRESSED_HISTORY, type Database, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
+import { type Database, HISTORY_VERSIONS, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
 import { type FlowAgent, hasThreads } from '../../flow/core/index.ts';
 import { everyNodeSupports, FEATURES } from './roster.ts';
 import type { ClusterView } from './types.ts';
@@ -60,17 +60,20 @@ export async function enableFeatures(database: Queryable, fleet: string): Promis
 }
 
 /**
- * Makes the commands of 0.3.0 that read history refuse this database. Its `prune` would take every compressed journal row for an
- * old one and delete it. The same version check keeps nodes of 0.3.0 from starting, so this waits until every fleet in the database
- * is upgraded. Returns whether it changed the version.
+ * Makes the commands of earlier releases that read history refuse this database. Their `prune` would take every journal row of a
+ * newer format for an old one and delete it. The same version check keeps their nodes from starting, so this waits until every fleet
+ * in the database is upgraded. Returns whether it changed the version.
  */
 export async function refuseEarlierCommands(database: Database): Promise<boolean> {
-  const earlierFleets = "SELECT 1 FROM skein.cluster_fleet WHERE 'compressed-journal' <> ALL (features)";
-  if ((await database.query(earlierFleets)).length > 0) return false;
-  await migrateHistory(database);
-  const raise = `UPDATE skein.schema_version SET version = $1
-    WHERE component = 'history' AND version < $1 AND NOT EXISTS (${earlierFleets}) RETURNING 1`;
-  return (await database.query(raise, [COMPRESSED_HISTORY])).length > 0;
+  const earlierFleets = 'SELECT 1 FROM skein.cluster_fleet WHERE $1 <> ALL (features)';
+  const raise = `UPDATE skein.schema_version SET version = $2
+    WHERE component = 'history' AND version < $2 AND NOT EXISTS (${earlierFleets}) RETURNING 1`;
+  for (const [feature, version] of [...HISTORY_VERSIONS].toReversed()) {
+    if ((await database.query(earlierFleets, [feature])).length > 0) continue;
+    await migrateHistory(database);
+    return (await database.query(raise, [feature, version])).length > 0;
+  }
+  return false;
 }
 
 /** Returns why a node cannot run these agents while the fleet has nodes of an earlier release, or null if it can. */

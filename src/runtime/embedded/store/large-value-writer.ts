@@ -136,7 +136,7 @@ export class LargeValueWriter {
  * Returns disjoint ranges in order; that of a string excludes its quotes. Records keep messages and step results as JSON text in a
  * string, so such strings are searched too.
  */
-function findLargeValues(json: Buffer, depth: number): readonly Range[] {
+export function findLargeValues(json: Buffer, depth: number): readonly Range[] {
   const found: Range[] = [];
   const open: number[] = [];
   const quoteEscapes = (1 << depth) - 1;
@@ -178,7 +178,7 @@ function closingQuote(json: Buffer, from: number, escapes: number): number {
 }
 
 /** Removes up to `depth` levels of escapes from JSON text, as far as a reader would restore them exactly. Returns how many. */
-function unescaped(bytes: Buffer, depth: number): readonly [value: Buffer, depth: number] {
+export function unescaped(bytes: Buffer, depth: number): readonly [value: Buffer, depth: number] {
   if (depth === 0 || !bytes.includes(BACKSLASH)) return [bytes, 0];
   const result = Buffer.allocUnsafe(bytes.length);
   let length = 0;

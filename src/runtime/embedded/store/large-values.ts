@@ -53,7 +53,7 @@ export function defineExpanded(database: DatabaseSync, path: string, decrypt: (s
 }
 
 /** Escapes JSON text as the content of `depth` nested strings. */
-function escaped(value: Buffer, depth: number): Buffer {
+export function escaped(value: Buffer, depth: number): Buffer {
   if (depth === 0) return value;
   const result = Buffer.allocUnsafe(value.length * 2);
   let length = 0;

@@ -96,6 +96,7 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
         database,
         cipher: await node.cipher(),
         compressesJournal: () => everyNodeSupports(node.view, 'compressed-journal'),
+        sharesLargeValues: () => everyNodeSupports(node.view, 'large-values'),
         owner: fleet.name,
         lost,
         // Decides whether this node may open the store. The lease is in another database, so this transaction cannot lock it, and
