@@ -115,7 +115,7 @@ it('migrates a store of layout 4, whose handlers continue after their stored ste
 });
 
 it('refuses a newer layout and advises an upgrade', async () => {
-  sql('PRAGMA user_version = 6');
-  await expect(open()).rejects.toThrow(/has store layout 6, this version reads 1 to 5: use a newer Skein$/);
-  expect(sql('PRAGMA user_version')).toEqual([6]);
+  sql('PRAGMA user_version = 7');
+  await expect(open()).rejects.toThrow(/has store layout 7, this version reads 1 to 6: use a newer Skein$/);
+  expect(sql('PRAGMA user_version')).toEqual([7]);
 });

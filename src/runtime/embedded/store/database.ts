@@ -23,6 +23,8 @@ import { SEGMENT_TABLE } from './segment.ts';
  * sources, and references to large values in records and journal rows.
  */
 export const LAYOUT: number = 5;
+/** A store gets this version with its first journal block that has references, so that earlier releases can open any other. */
+export const SHARED_BLOCKS_LAYOUT: number = 6;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
 /** SQLite's extended result code for an error that a trigger raised. */
 const RAISED_BY_TRIGGER = 1811;
@@ -141,9 +143,9 @@ export function readStoreLayout(database: DatabaseSync, path: string): number {
   if (application !== APPLICATION_ID) {
     throw new StoreError('corrupt', `${path} is a database of another program, not a Skein store: move it away`);
   }
-  if (layout < 1 || layout > LAYOUT) {
-    const what = `${path} has store layout ${layout}, this version reads 1 to ${LAYOUT}`;
-    throw layout > LAYOUT ? new NewerStoreError(`${what}: use a newer Skein`) : new StoreError('failed', what);
+  if (layout < 1 || layout > SHARED_BLOCKS_LAYOUT) {
+    const what = `${path} has store layout ${layout}, this version reads 1 to ${SHARED_BLOCKS_LAYOUT}`;
+    throw layout > SHARED_BLOCKS_LAYOUT ? new NewerStoreError(`${what}: use a newer Skein`) : new StoreError('failed', what);
   }
   return layout;
 }

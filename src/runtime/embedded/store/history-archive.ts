@@ -10,6 +10,7 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
+import { readStoreLayout, SHARED_BLOCKS_LAYOUT } from './database.ts';
 import { encryptForStore } from './encryption.ts';
 import { asBuffer, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
@@ -19,8 +20,10 @@ import {
   packJournalBlock,
   parseInputs,
   readJournalBlock,
-  recentRows,
-  START,
+  referencedBytes,
+  type StoredRow,
+  storedRows,
+  wholeInputs,
 } from './journal-rows.ts';
 import { releaseJournalRows } from './large-values.ts';
 import { hasLargeValues } from './packing.ts';
@@ -43,6 +46,14 @@ export function rowWeight({ inputs, writes }: Pick<JournalRow, 'inputs' | 'write
   return (inputs.length + writes.length) / (hasLargeValues(inputs, writes) ? LARGE_VALUES_DIVISOR : 1);
 }
 
+/** Like `rowWeight` of the whole row. */
+function storedWeight(row: StoredRow): number {
+  if (row.shared === undefined) return rowWeight(row);
+  const largeBytes = referencedBytes(row, 'writes');
+  const bytes = row.inputs.length + row.writes.length + referencedBytes(row, 'inputs') + largeBytes;
+  return largeBytes * 3 > bytes ? bytes / LARGE_VALUES_DIVISOR : bytes;
+}
+
 export interface Owner {
   readonly realm: string;
   readonly host: string;
@@ -59,13 +70,13 @@ export interface Archived {
 
 /** Archives one block's worth of rows from each table. Does nothing if they total fewer than `bytesMin` bytes. */
 export function archiveRows(database: DatabaseSync, { realm, host }: Owner, bytesMin: number): Archived {
-  const journal: JournalRow[] = [];
+  const journal: StoredRow[] = [];
   let journalBytes = 0;
-  for (const row of recentRows(database, START)) {
+  for (const row of storedRows(database)) {
     // Stop only between two commits, so that the rows of one commit stay together.
     if (journalBytes >= JOURNAL_BYTES_MAX && comparePositions(row, journal.at(-1)!) > 0) break;
     journal.push(row);
-    journalBytes += rowWeight(row);
+    journalBytes += storedWeight(row);
   }
   const segments: SegmentRow[] = [];
   let ledgerBytes = 0;
@@ -157,13 +168,13 @@ function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): vo
 }
 
 /** Adds a journal or window block, and returns its uncompressed size. */
-function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly JournalRow[]): number {
+function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly StoredRow[]): number {
   if (rows.length === 0) return 0;
   const keys = new Set<string>();
   const times = new TimeRange();
   for (const row of rows) {
     try {
-      const { inputs, at } = parseInputs(row);
+      const { inputs, at } = parseInputs({ ...row, inputs: wholeInputs(row) });
       if (at !== undefined) times.add(at);
       for (const input of inputs) {
         addInputKeys(input, keys);
@@ -174,6 +185,8 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
     }
   }
   const packed = packJournalBlock(rows);
+  if (rows.some(({ shared }) => shared !== undefined) && readStoreLayout(database, 'the store') < SHARED_BLOCKS_LAYOUT)
+    database.exec(`PRAGMA user_version = ${SHARED_BLOCKS_LAYOUT}`);
   addBlock(database, { kind, first, count: rows.length, times, keys }, packed);
   return packed.bytes;
 }

@@ -5,8 +5,17 @@
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
-import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
-import { decryptTextFromStore } from './encryption.ts';
+import {
+  asBuffer,
+  type BlockRow,
+  DamagedBlockError,
+  hasArchive,
+  packBlock,
+  type PackedBlock,
+  readBlock,
+} from './history-blocks.ts';
+import { decryptFromStore, decryptTextFromStore } from './encryption.ts';
+import { expanded, largeValueLoader, parseReferences, type Reference } from './large-values.ts';
 
 /**
  * A row of the journal. `sequence` numbers the commits of an incarnation from 1. A row with sequence 0 is not a commit, but
@@ -125,16 +134,87 @@ export function hasResults(database: DatabaseSync): boolean {
   return hasTable && database.prepare('SELECT 1 FROM result LIMIT 1').get() !== undefined;
 }
 
-export function packJournalBlock(rows: readonly JournalRow[]): PackedBlock {
-  return packBlock(rows.map((row) => ({ numbers: [row.incarnation, row.sequence, row.class], cells: [row.inputs, row.writes] })));
+/** A row whose columns may have references to large values. */
+export interface StoredRow extends JournalRow {
+  readonly shared?: {
+    readonly inputs: readonly Reference[];
+    readonly writes: readonly Reference[];
+    readonly load: (id: number) => Buffer;
+  };
 }
 
+/** Yields all recent rows with their references, which is several times less data than `recentRows` yields for large payloads. */
+export function* storedRows(database: DatabaseSync): Generator<StoredRow> {
+  if (hasResults(database) || database.prepare('SELECT 1 FROM large_value LIMIT 1').get() === undefined)
+    return yield* recentRows(database, START);
+  const read = largeValueLoader(database, 'the store', (stored) => decryptFromStore(database, stored));
+  const values = new Map<number, Buffer>();
+  const load = (id: number): Buffer => values.get(id) ?? values.set(id, read(id)).get(id)!;
+  const rows = database.prepare('SELECT * FROM main.journal ORDER BY realm, host, incarnation, sequence, class').iterate();
+  for (const { incarnation, sequence, class: kind, inputs, writes, inputs_refs: inputsRefs, writes_refs: writesRefs } of rows) {
+    const packed = writes as Uint8Array;
+    const row = {
+      incarnation: Number(incarnation),
+      sequence: Number(sequence),
+      class: Number(kind),
+      inputs: Buffer.from(decryptTextFromStore(database, inputs as string)),
+      writes: packed.length === 0 ? packed : decryptFromStore(database, packed),
+    };
+    if (inputsRefs === null && writesRefs === null) yield row;
+    else yield { ...row, shared: { inputs: parseReferences(inputsRefs!), writes: parseReferences(writesRefs!), load } };
+  }
+}
+
+/** The size of the values that a column refers to, without their escapes. */
+export function referencedBytes({ shared }: StoredRow, column: 'inputs' | 'writes'): number {
+  return shared?.[column].reduce((sum, [, id]) => sum + shared.load(id).length, 0) ?? 0;
+}
+
+export function wholeInputs({ inputs, shared }: StoredRow): Uint8Array {
+  return shared === undefined ? inputs : expanded(inputs, shared.inputs, shared.load);
+}
+
+/**
+ * A row with references has them in a third cell. Each value precedes its first use, as a row with its id and one cell. The block's
+ * size counts a value once for each reference.
+ */
+export function packJournalBlock(rows: readonly StoredRow[]): PackedBlock {
+  const packed: BlockRow[] = [];
+  const ids = new Set<number>();
+  let repeatedBytes = 0;
+  for (const { incarnation, sequence, class: kind, inputs, writes, shared } of rows) {
+    const cells = [inputs, writes];
+    if (shared !== undefined) {
+      cells.push(Buffer.from(JSON.stringify([shared.inputs, shared.writes])));
+      for (const [, id] of [...shared.inputs, ...shared.writes]) {
+        if (ids.has(id)) repeatedBytes += shared.load(id).length;
+        else packed.push({ numbers: [id, 0, 0], cells: [shared.load(id)] });
+        ids.add(id);
+      }
+    }
+    packed.push({ numbers: [incarnation, sequence, kind], cells });
+  }
+  const { data, bytes } = packBlock(packed);
+  return { data, bytes: bytes + repeatedBytes };
+}
+
+/** Returns whole rows. Throws `DamagedBlockError`. */
 export function readJournalBlock(database: DatabaseSync, block: number): readonly JournalRow[] {
-  return readBlock(database, block).map(({ numbers: [incarnation, sequence, kind], cells: [inputs, writes] }) => ({
-    incarnation,
-    sequence,
-    class: kind,
-    inputs: inputs!,
-    writes: writes!,
-  }));
+  const packed = readBlock(database, block);
+  const values = new Map(packed.flatMap(({ numbers, cells }) => (cells.length === 1 ? [[numbers[0], cells[0]!]] : [])));
+  const load = (id: number): Buffer => {
+    if (!values.has(id)) throw new RangeError(`it lacks the large value ${id}`);
+    return asBuffer(values.get(id)!);
+  };
+  try {
+    return packed.flatMap(({ numbers: [incarnation, sequence, kind], cells: [inputs, writes, references] }) => {
+      if (writes === undefined) return [];
+      const row = { incarnation, sequence, class: kind, inputs: inputs!, writes };
+      if (references === undefined) return row;
+      const [inInputs, inWrites] = JSON.parse(asBuffer(references).toString()) as [Reference[], Reference[]];
+      return { ...row, inputs: expanded(row.inputs, inInputs, load), writes: expanded(writes, inWrites, load) };
+    });
+  } catch (cause) {
+    throw new DamagedBlockError(block, cause);
+  }
 }

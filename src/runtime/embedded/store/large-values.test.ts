@@ -69,6 +69,11 @@ it('reads back any records and journal rows, and keeps a value exactly as long a
   const oneWrite = fc.tuple(fc.constantFrom('a', 'b', 'c'), text).map(([key, value]) => write(key, value));
   const commit = fc.record({ writes: fc.array(oneWrite, { maxLength: 3 }), full: text, window: text });
   const records = new Map();
+  const readAll = () =>
+    Array.from(journalRowsAfter(store.database, { incarnation: 1, sequence: 0 }), ({ inputs, writes }) => [
+      Buffer.from(inputs).toString(),
+      unpackWrites(writes),
+    ]);
   for (const [n, commits] of fc.sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 28 }).entries()) {
     const rows = store.commit(commits).map(({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)]);
     const expected = commits.flatMap(({ writes, full, window }) => [
@@ -76,7 +81,11 @@ it('reads back any records and journal rows, and keeps a value exactly as long a
       [window, full === null ? writes : []],
     ]);
     expect(rows).toEqual(expected.filter(([inputs]) => inputs !== null));
-    if (n % 10 === 9) store.archive();
+    if (n % 10 === 9) {
+      const before = readAll();
+      store.archive();
+      expect(readAll()).toEqual(before);
+    }
     for (const { key, value } of commits.flatMap(({ writes }) => writes)) records.set(key, value);
     const stored = new Map(readStore(store.path).records.map(({ key, value }) => [key, value]));
     expect([...findDamagedLargeValues(store.database)]).toEqual([]);
@@ -101,6 +110,16 @@ it.each([
   expect(store.count('large_value')).toBe(1);
   expect(store.count('main.record WHERE octet_length(value) > 100')).toBe(0);
   expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
+});
+
+it('raises the layout with the first block that has a reference', () => {
+  const store = newStore();
+  const layouts = ['small', PLAIN].map((value) => {
+    store.commit([{ full: '{}', writes: [write('a', JSON.stringify([value]))] }]);
+    store.archive();
+    return store.database.prepare('PRAGMA user_version').get()!['user_version'];
+  });
+  expect(layouts).toEqual([5, 6]);
 });
 
 it('leaves the time of a dead letter where its index finds it', () => {

@@ -1,7 +1,7 @@
 /**
  * Stores a large value once, however many records and recent journal rows contain it. A column has one placeholder byte instead of
  * the value, and its row lists the references in another column. Readers see whole columns through views (see `decodeReads`), so
- * digests, proofs and archive blocks never have a reference.
+ * digests and proofs never have a reference. An archive block has its own copy of each value that its rows refer to.
  *
  * References are counted in the transaction that adds or removes them, and a value is deleted with its last one. So code that
  * deletes or overwrites a row must release its references.
@@ -35,21 +35,32 @@ export function hasLargeValueTable(database: DatabaseSync): boolean {
 
 /** Defines the SQL function `expanded(bytes, references)`, which throws `StoreError` if a value is missing. */
 export function defineExpanded(database: DatabaseSync, path: string, decrypt: (stored: Uint8Array) => Uint8Array): void {
+  const load = largeValueLoader(database, path, decrypt);
+  database.function('expanded', (stored, references) => expanded(stored as Uint8Array, parseReferences(references), load));
+}
+
+export function largeValueLoader(
+  database: DatabaseSync,
+  path: string,
+  decrypt: (stored: Uint8Array) => Uint8Array,
+): (id: number) => Buffer {
   let select: StatementSync | null = null;
-  const load = (id: number): Buffer => {
+  return (id) => {
     const row = (select ??= database.prepare('SELECT value FROM large_value WHERE id = ?')).get(id);
     if (row !== undefined) return asBuffer(decrypt(row['value'] as Uint8Array));
     throw new StoreError('corrupt', `${path} has lost its large value ${id}: keep it as evidence, and restore it from a backup`);
   };
-  database.function('expanded', (stored, references) => {
-    const [bytes, parts] = [stored as Uint8Array, [] as Uint8Array[]];
-    let copied = 0;
-    for (const [at, id, depth] of parseReferences(references)) {
-      parts.push(bytes.subarray(copied, at), escaped(load(id), depth));
-      copied = at + 1;
-    }
-    return Buffer.concat([...parts, bytes.subarray(copied)]);
-  });
+}
+
+export function expanded(bytes: Uint8Array, references: readonly Reference[], load: (id: number) => Buffer): Uint8Array {
+  if (references.length === 0) return bytes;
+  const parts: Uint8Array[] = [];
+  let copied = 0;
+  for (const [at, id, depth] of references) {
+    parts.push(bytes.subarray(copied, at), escaped(load(id), depth));
+    copied = at + 1;
+  }
+  return Buffer.concat([...parts, bytes.subarray(copied)]);
 }
 
 /** Escapes JSON text as the content of `depth` nested strings. */

@@ -60,6 +60,9 @@ describe('in an embedded fleet', () => {
     place.archive();
     expect(place.copies(item.text)).toEqual(['large_value', 'archive']);
     await expectVerified(place);
+    await (await place.open(pipeline().definition)).forgetUser('ann');
+    expect(place.copies(item.text)).toEqual([]);
+    await expectVerified(place);
   });
 
   it('verify names a damaged large value, and a new message does not use it', async () => {
@@ -109,6 +112,9 @@ describe('in an embedded fleet', () => {
     writeFileSync(key, 'ab'.repeat(32));
     const app = await place.open(pipeline().definition, { security: { keySource: `file:${key}` } });
     expect(await app.call(Process, item)).toEqual({ ...item, n: 3 });
+    await expectVerified(place);
+    await app.close();
+    place.archive();
     await expectVerified(place);
     expect(place.holders(item.text.slice(100, 140))).toEqual([]);
   });
