@@ -85,7 +85,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     });
     expect(shown.map(({ data }) => data.value)).toEqual(VALUES);
     expect((await cli(place, 'explain', 'job 0')).out).toContain('Quixobar');
-    expect((await cli(place, 'messages', '--user', 'user 0')).messages).toHaveLength(VALUES.length / 2);
+    expect((await cli(place, 'messages', '--user', 'user 0')).out.match(/"agent": ?"keeper"/g)).toHaveLength(VALUES.length / 2);
     await place.query('UPDATE skein.record SET value = value; UPDATE skein.journal SET writes = writes');
     await place.prune();
     await first.close();
