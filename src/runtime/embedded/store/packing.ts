@@ -128,12 +128,12 @@ export class Packet {
 
   /** Grows the buffer, if necessary, so that the commit fits even in the worst case. */
   #reserve(commit: Commit, { full, window }: JournalTexts): void {
-    let bytesMax = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
+    let bytesMax = COMMIT_BYTES + textBytesMax(full) + textBytesMax(window);
     for (const { room, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
       if (!isWellFormed(key))
         throw new InvariantError(`key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`);
-      bytesMax += WRITE_BYTES + (room.length + table.length + key.length + (value?.length ?? 0)) * UTF8_BYTES_MAX;
+      bytesMax += WRITE_BYTES + (room.length + table.length + key.length) * UTF8_BYTES_MAX + textBytesMax(value);
     }
     for (const { body } of commit.entries) bytesMax += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
     if (this.#at + bytesMax <= this.#bytes.length) return;
@@ -141,6 +141,12 @@ export class Packet {
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }
+}
+
+/** A long text is measured, because three times its size would make the buffer too large to be reused. */
+function textBytesMax(text: string | null): number {
+  if (text === null) return 0;
+  return text.length < LARGE_VALUE_BYTES ? text.length * UTF8_BYTES_MAX : Buffer.byteLength(text);
 }
 
 /** Writes a name as UTF-8, and returns the number of bytes. For short ASCII text, a loop is faster than `Buffer.write`. */
