@@ -13,6 +13,7 @@ import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
+import type { ValueStore } from '../mesh/current-values.ts';
 import { ledgerEntry, OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';
 import { packFrame, unpackFrame } from './mesh-frames.ts';
@@ -21,7 +22,7 @@ import type { RunningRoot } from './mesh-root.ts';
 import { MeshTables, type RootLease } from './mesh-tables.ts';
 import type { Node } from './node.ts';
 import type { Labels } from './options.ts';
-import { isLive } from './roster.ts';
+import { everyNodeSupports, isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
 // The least time for which a finished operation is kept, so that a repeat with the same idempotency key does not run again.
@@ -61,6 +62,8 @@ export class ClusterMeshLink implements MeshLink {
   #starting: Promise<void> | null = null;
   #rootLease: RootLease | null = null;
   #root: RunningRoot | null = null;
+  /** The operation that finished last, which need not be read back for the ledger. */
+  #finished: { readonly id: string; readonly records: OperationRecords } | null = null;
   #prunedAt = -Infinity;
   #lastReported = '';
 
@@ -75,6 +78,20 @@ export class ClusterMeshLink implements MeshLink {
 
   hasLease(): boolean {
     return this.#node.hasLease;
+  }
+
+  isUpgraded(): boolean {
+    return everyNodeSupports(this.#node.view, 'current-values');
+  }
+
+  values(): ValueStore {
+    return this.#started!.tables.values();
+  }
+
+  async announceValues(): Promise<void> {
+    const limits = { timeoutMs: this.#node.fleet.leaseMs, signal: this.#closed.signal };
+    const others = this.#sectors().filter(({ name }) => name !== this.node);
+    await Promise.allSettled(others.map(({ name }) => this.#node.ask({ node: name }, { verb: 'mesh-values' }, limits)));
   }
 
   sendRoot(frame: Frame): void {
@@ -122,6 +139,10 @@ export class ClusterMeshLink implements MeshLink {
     });
     node.onRenewed(() => void this.#elect().then(this.#record));
     node.serve({ 'mesh-sector': async () => (await node.renew(), await this.#elect(), { ok: true }) });
+    node.onRenewed(
+      () => void handlers.refreshValues().catch((error: unknown) => this.#report('reading the current values', error)),
+    );
+    node.serve({ 'mesh-values': async () => (await handlers.refreshValues(), { ok: true }) });
     await node.setSector(true);
     await this.#elect();
     // Tell the root that this node now runs a sector. Once the root has answered, its operations include this node's members. If
@@ -171,12 +192,16 @@ export class ClusterMeshLink implements MeshLink {
       term,
       tables,
       clock: this.#clock,
+      registry: this.#started!.handlers,
       hasLease: () => this.hasLease(),
       send: (name, frame) => {
         const sector = this.#sectors().find((one) => one.name === name);
         if (sector !== undefined) this.#post(sector.session, { to: 'sector', frame });
       },
-      onFinished: () => void this.#record(),
+      onFinished: (id, records) => {
+        this.#finished = { id, records };
+        void this.#record();
+      },
     }));
     root.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
     for (const id of unfinished) root.handle({ type: 'recover', id });
@@ -206,9 +231,11 @@ export class ClusterMeshLink implements MeshLink {
   async #recordAndPrune(): Promise<void> {
     if (this.#root?.isRunning !== true) return;
     const { tables } = this.#started!;
+    const finished = this.#finished;
+    this.#finished = null;
     for (const id of await tables.unrecorded()) {
       // With nothing to write, `store` only reads the operation.
-      const records = await tables.store(id, {}, null);
+      const records = finished?.id === id ? finished.records : await tables.store(id, {}, null);
       // An operation gets three ledger entries: its begin, its decision and its result.
       for (const part of OPERATION_PARTS)
         await appendToLedger(

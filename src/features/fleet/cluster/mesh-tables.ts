@@ -4,6 +4,7 @@
  * - `mesh_operation`: coordinated actions and gathers, each stored in three parts: begin, decision and result. A *local*
  * operation is one that a single node runs without the root.
  * - `mesh_sector`: for each node, the members that it has quarantined, that is, excluded from operations.
+ * - `mesh_value`: the current values, and the proposals for them.
  *
  * A `session` is the id of one process lifetime of a node.
  */
@@ -12,6 +13,7 @@ import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { KeptAction, ValueStore } from '../mesh/current-values.ts';
 import { OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
@@ -35,6 +37,10 @@ const SECTOR_MIGRATIONS = [
   )`,
 ];
 
+const VALUE_MIGRATIONS = [
+  'CREATE TABLE skein.mesh_value (fleet text, key text, record text NOT NULL, since float8, PRIMARY KEY (fleet, key))',
+];
+
 /**
  * Writes a node's quarantines. The writing session must be alive, so that a former process of the node cannot replace a later
  * record. It also must not have stored a higher revision, so that a delayed write cannot either.
@@ -52,7 +58,8 @@ const CLAIM = `
 
 /**
  * Stores the parts of an operation that are still missing. Unless the operation is local (the term, `$4`, is null), the writer
- * must be the current root. `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it.
+ * must be the current root. `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it. A
+ * result may be megabytes long, so it is returned only if it is not the one that was given.
  */
 const WRITE = `
   INSERT INTO skein.mesh_operation AS o
@@ -60,7 +67,7 @@ const WRITE = `
   WHERE $4 IS NULL OR EXISTS (SELECT FROM skein.mesh_root WHERE fleet = $1 AND session = $3 AND term = $4 FOR SHARE)
   ON CONFLICT (fleet, key) DO UPDATE SET
     ${[...OPERATION_PARTS, 'finished_at'].map((column) => `${column} = coalesce(o.${column}, excluded.${column})`).join(', ')}
-  RETURNING begin, decision, result`;
+  RETURNING begin, decision, nullif(result, $8) AS result`;
 
 type Row = Readonly<Record<(typeof OPERATION_PARTS)[number], string | null>>;
 
@@ -84,6 +91,7 @@ export class MeshTables {
   static async open(node: ClusterNode): Promise<MeshTables> {
     await migrate(node.database, 'mesh', MIGRATIONS);
     await migrate(node.database, 'mesh-sector', SECTOR_MIGRATIONS);
+    await migrate(node.database, 'mesh-value', VALUE_MIGRATIONS);
     return new MeshTables(node, await node.cipher());
   }
 
@@ -116,7 +124,24 @@ export class MeshTables {
     const values = [this.#fleet, operationKey(id), this.#session, term, this.#encode({ id }), ...parts];
     const [row] = await this.#database.query<Row>(WRITE, values);
     if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
-    return this.#decodeRecords(row);
+    return { ...(records.result && { result: records.result }), ...(await this.#decodeRecords(row)) };
+  }
+
+  values(): ValueStore {
+    const write = async (sql: string, ...values: (string | number)[]): Promise<void> =>
+      void (await this.#database.query(sql, [this.#fleet, ...values]));
+    return {
+      list: () => this.#database.query('SELECT key, since FROM skein.mesh_value WHERE fleet = $1', [this.#fleet]),
+      read: async (key) => {
+        const query = 'SELECT record FROM skein.mesh_value WHERE fleet = $1 AND key = $2';
+        const [row] = await this.#database.query<{ record: string }>(query, [this.#fleet, key]);
+        return row === undefined ? null : ((await this.#decode(row.record)) as KeptAction);
+      },
+      add: (key, action) =>
+        write('INSERT INTO skein.mesh_value VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', key, this.#encode(action)),
+      settle: (key, since) => write('UPDATE skein.mesh_value SET since = $3 WHERE fleet = $1 AND key = $2', key, since),
+      remove: (key) => write('DELETE FROM skein.mesh_value WHERE fleet = $1 AND key = $2', key),
+    };
   }
 
   async loadSector(node: string): Promise<SectorRecord | null> {

@@ -14,6 +14,7 @@ import { type FinishedMessage, FinishedMessages } from './finished-messages.ts';
 import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts';
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
+import { RejectedTrials } from './rejected-trials.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
 import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
 import { questionId, writeEarlier } from './turn-stream.ts';
@@ -42,6 +43,8 @@ export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<It
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
   /** Lets all users who name the same chat through `forUser` share one history. Default: false. */
   readonly group?: boolean;
+  /** As for a contract: a message that is sent again after a restore gives its tools the same idempotency keys. Default: false. */
+  readonly stableKeys?: boolean;
   /**
    * Receives each message of a user, and each answer when it has ended, for your own database. A crash or a retry can repeat a
    * call, so write by the message's id. Default: none.
@@ -80,13 +83,13 @@ export async function answerTurn<Item, O extends DurableOptions>(
   turnMessages.add(ctx.message);
   const { skeinThread: name, skeinChange: change, ...sent } = given;
   const user = userTag(given.chat, ctx.message.user);
-  // In a group, somebody else may have used the key of this user's own chat before its first turn.
+  // In a group, another user may have used the key of this user's own chat before its first turn.
   const isForeign =
     chat.group === true && name !== undefined && (stateCtx.state.find(({ onlyUser }) => onlyUser)?.onlyUser ?? user) !== user;
   const state = isForeign ? [] : stateCtx.state;
   const last = state.at(-1);
   const isOneUser = last === undefined || last.onlyUser === user;
-  const compaction = new Compaction(ctx, sdk.format, chat);
+  const compaction = new Compaction(ctx, sdk.format, chat, new RejectedTrials(ctx, given.chat, last?.id));
   // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
   if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
     const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);
