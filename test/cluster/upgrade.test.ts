@@ -160,7 +160,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await cluster.join('stopped');
     await until(async () => (await compressedRows()) > 0);
     await migrateHistory(database);
-    await expect(openAsEarlier()).rejects.toThrow(/have version 2, .*: use a newer Skein$/);
+    await expect(openAsEarlier()).rejects.toThrow(/have version 3, .*: use a newer Skein$/);
   });
 
   it('lets either an earlier node or the switch win when they race', async () => {

@@ -82,6 +82,7 @@ export class Node implements ClusterNode {
       cipher: parts.cipher,
       compressesJournal: () => everyNodeSupports(this.view, 'compressed-journal'),
       storesChats: () => everyNodeSupports(this.view, 'stored-chats'),
+      sharesLargeValues: () => everyNodeSupports(this.view, 'large-values'),
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
       onChange: () => void this.announce(),

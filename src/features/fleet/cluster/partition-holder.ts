@@ -34,6 +34,7 @@ export interface HolderOptions {
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
   readonly compressesJournal: () => boolean;
   storesChats(): boolean;
+  readonly sharesLargeValues: () => boolean;
   hasLease(): boolean;
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
   /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
@@ -68,6 +69,7 @@ export class PartitionHolder {
       database,
       cipher: options.cipher,
       compressesJournal: options.compressesJournal,
+      sharesLargeValues: options.sharesLargeValues,
       fleet: fleet.name,
       leases: this.#leases,
       // A handler that imports an adapter ends the tenancy before its next operation.

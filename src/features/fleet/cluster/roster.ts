@@ -3,7 +3,7 @@
  * (partition). A session id identifies one process lifetime of a node. All times come from the database's clock, so expiry never
  * depends on a node's.
  */
-import { COMPRESSED_HISTORY, type Queryable } from '../../../runtime/postgres/index.ts';
+import { HISTORY_VERSIONS, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
@@ -16,6 +16,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
  * - `expiry`: the requests that delete idle states and old entries of the user index.
  * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`. It also waits for `refuseEarlierCommands`.
+ * - `large-values`: records and journal rows that refer to the table `large_value`. It waits likewise.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
  * - `shared-values`: step results that refer to a large value of an earlier step.
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
@@ -32,10 +33,12 @@ export const FEATURES = [
   'subtree-roots',
   'expiry',
   'compressed-journal',
+  'large-values',
   'cold-letters',
   'shared-values',
   'source-positions',
   'refused-outputs',
+  'current-values',
   'shard-instances',
   'work-ids',
   'people',
@@ -63,7 +66,7 @@ export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'
 interface RosterRow {
   readonly now: number;
   readonly enabled: readonly string[] | null;
-  readonly mayCompress: boolean;
+  readonly historyVersion: number;
   readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: NodeEntry }[] | null;
   readonly leases: readonly { host: string; session: string | null }[] | null;
 }
@@ -74,7 +77,7 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
   const [row] = (await database.query<RosterRow>(
     `SELECT ${epochMillisSql('clock_timestamp()')} AS now,
        (SELECT to_jsonb(f) -> 'features' FROM skein.cluster_fleet f WHERE name = $1) AS enabled,
-       EXISTS (SELECT FROM skein.schema_version WHERE component = 'history' AND version >= ${COMPRESSED_HISTORY}) AS "mayCompress",
+       coalesce((SELECT version FROM skein.schema_version WHERE component = 'history'), 0) AS "historyVersion",
        (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
           SELECT name, session, ${epochMillisSql('started_at')} AS started, ${epochMillisSql('expires_at')} AS expires, info
           FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
@@ -83,7 +86,7 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     [fleet],
   )) as [RosterRow];
   const { now } = row;
-  const enabled = (row.enabled ?? []).filter((feature) => row.mayCompress || feature !== 'compressed-journal');
+  const enabled = (row.enabled ?? []).filter((feature) => row.historyVersion >= (HISTORY_VERSIONS.get(feature) ?? 0));
   const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
     const features = info.features?.filter((feature) => enabled.includes(feature));
     const state = expires > now ? info.state : 'dead';

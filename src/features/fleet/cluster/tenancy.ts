@@ -29,6 +29,7 @@ export interface TenancyOptions {
   readonly fleet: string;
   readonly leases: Leases;
   readonly compressesJournal: () => boolean;
+  readonly sharesLargeValues: () => boolean;
   hasLease(): boolean;
   /**
    * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running two handlers that are
@@ -130,6 +131,7 @@ export class Tenancy {
           database,
           cipher: options.cipher,
           compressesJournal: options.compressesJournal,
+          sharesLargeValues: options.sharesLargeValues,
           owner: fleet,
           lost,
           mayOpen: async (transaction) => !lost.aborted && leases.isHeld(transaction, name),

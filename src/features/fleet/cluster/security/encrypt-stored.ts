@@ -6,7 +6,7 @@
  * columns in `security_encrypted`.
  */
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
-import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
+import { type Database, inlineLargeValues, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 import { clusterMemoryCipher } from '../../../memory/shared/cipher.ts';
 import { everyNodeSupports } from '../roster.ts';
 import type { FleetSettings, NodeInfo } from '../types.ts';
@@ -29,6 +29,7 @@ export async function encryptStoredRows(
   signal: AbortSignal,
 ): Promise<boolean> {
   await migrate(database, 'encrypted', MIGRATIONS);
+  await inlineLargeValues(database, fleet.name, signal);
   const ciphers = { store: cipher, memory: clusterMemoryCipher(fleet.id, cipher)! };
   for (const column of await unfinishedColumns(database, fleet.name)) {
     if (column.table === 'ledger_entry' && !everyNodeSupports({ nodes: await nodes() }, 'encrypted-history')) return false;

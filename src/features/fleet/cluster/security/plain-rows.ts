@@ -70,6 +70,7 @@ export const PLAIN_COLUMNS: readonly PlainColumn[] = [
   ...['body', 'error'].map((column) => textColumn('fleet_backlog', column, OF_FLEET, ['position'], 'sealed:')),
   ...['id', 'begin', 'decision', 'result'].map((column) => textColumn('mesh_operation', column, OF_FLEET, ['key'])),
   textColumn('mesh_sector', 'record', OF_FLEET, ['node']),
+  textColumn('mesh_value', 'record', OF_FLEET, ['key']),
   textColumn('search_head', 'state', OF_HOSTS, ['host']),
   textColumn('search_message', 'value', OF_HOSTS, ['host', 'position']),
   {
