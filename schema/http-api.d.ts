@@ -1153,6 +1153,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/mesh/clear": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Delete a contract's current values */
+        readonly post: operations["clearCurrentValues"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/gathers": {
         readonly parameters: {
             readonly query?: never;
@@ -1935,6 +1952,10 @@ export interface components {
             readonly priority?: 0 | 1 | 2 | 3;
             readonly timeoutMs?: number;
             readonly quorum?: number;
+            /** @description Abort if an enrolled member is away or quarantined */
+            readonly requireAll?: boolean;
+            /** @description Keep it as the current value, which members get when they join */
+            readonly keep?: boolean;
             /** @description The target time, in milliseconds since the epoch */
             readonly at?: number;
             readonly windowMs?: number;
@@ -1952,6 +1973,9 @@ export interface components {
             readonly at: number | null;
             readonly windowMs: number;
             readonly unreachable: readonly string[];
+            /** @description The enrolled members that were not connected */
+            readonly away?: readonly string[];
+            readonly kept?: boolean;
             readonly counts: {
                 readonly invited: number;
                 readonly prepared: number;
@@ -2082,6 +2106,7 @@ export interface components {
             readonly invited: number;
             readonly failures: readonly components["schemas"]["MemberFailure"][];
             readonly unanswered: readonly string[];
+            readonly away?: readonly string[];
             readonly durationMs: number;
             readonly answered: number;
             /** @description The most frequent first */
@@ -2156,6 +2181,7 @@ export interface components {
             readonly invited: number;
             readonly failures: readonly components["schemas"]["MemberFailure"][];
             readonly unanswered: readonly string[];
+            readonly away?: readonly string[];
             readonly durationMs: number;
             readonly received: number;
             /** @description The people to whose inbox it was delivered */
@@ -2251,6 +2277,14 @@ export interface components {
             readonly durationMs: number;
             /** @description Whether the result was reused from an identical tree */
             readonly cached: boolean;
+        };
+        readonly ClearCurrentValuesRequest: {
+            /** @description A type such as shop.event.ticket.v1, or the name in it */
+            readonly contract: string;
+        };
+        readonly ClearCurrentValuesResponse: {
+            /** @description The ids of the actions that were kept */
+            readonly cleared: readonly string[];
         };
         /** CodingAgent */
         readonly CodingAgent: {
@@ -2361,6 +2395,8 @@ export interface components {
             };
             /** @description At most 366 days. Default: a day */
             readonly ttlMs?: number;
+            /** @description How long the keys that it enrols are admitted. Default: ttlMs */
+            readonly grantMs?: number;
             /** @description 1,000 to 60,000. Default: 5,000 */
             readonly leaseMs?: number;
         };
@@ -2370,6 +2406,8 @@ export interface components {
             readonly token: string;
             /** @description In milliseconds since the epoch */
             readonly expiresAt: number;
+            /** @description Present if grantMs was given */
+            readonly grantExpiresAt?: number;
         };
         readonly CreateUserTokenRequest: {
             readonly user: string;
@@ -2385,6 +2423,16 @@ export interface components {
             readonly token: string;
             /** @description In milliseconds since the epoch */
             readonly expiresAt: number;
+        };
+        /** CurrentValue */
+        readonly CurrentValue: {
+            readonly id: string;
+            readonly type: string;
+            readonly since: number;
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
         };
         /** DeadLetterAddress */
         readonly DeadLetterAddress: {
@@ -2865,6 +2913,8 @@ export interface components {
                 readonly error: string;
             }[];
             readonly unanswered: readonly string[];
+            /** @description The enrolled members that were not connected */
+            readonly away?: readonly string[];
         };
         readonly GetDeadLetterResponse: {
             /** @description A ledger name such as `host/flow/support`, or the number of a run */
@@ -2961,6 +3011,9 @@ export interface components {
                 readonly absent?: readonly string[];
                 readonly storeError?: string;
             }[];
+            /** @description The enrolled members that were not connected */
+            readonly away?: readonly string[];
+            readonly current?: readonly components["schemas"]["CurrentValue"][];
             readonly conflicts: readonly {
                 readonly member: string;
                 readonly sector: string;
@@ -6441,6 +6494,33 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["ActResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly clearCurrentValues: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ClearCurrentValuesRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ClearCurrentValuesResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];

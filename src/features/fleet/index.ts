@@ -125,3 +125,4 @@ export { type AgentState, listStates, readInstances } from './inspect/states.ts'
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
 export { findUsers, type UserPage } from './search/users.ts';
+export type { KeyTable } from './keys/key-table.ts';

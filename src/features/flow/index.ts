@@ -130,8 +130,7 @@ export {
   DECISION,
   type DecisionOptions,
   executions,
-  operationsAhead,
-} from './run-log.ts';
+  operationsAhead, type adapters} from './run-log.ts';
 export { currentBranch } from './call-sites.ts';
 export { findRethrown } from './caught-failures.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
@@ -234,3 +233,5 @@ export {
   type ThreadMessage,
 } from './thread-queries.ts';
 export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
+export type { withWork, deriveWorkId, WORK_KEY_PREFIX} from './work-ids.ts';
+export type { Execution } from './execution.ts';

@@ -161,7 +161,7 @@ export { deadLetterEntries } from './store/ledger-page.ts';
 export { asBuffer, StreamKey } from './crypto/stream-key.ts';
 export { readKeys, readPublicKeyFile, signerBeside } from './store/host-key.ts';
 export type { WitnessReading } from './store/witness.ts';
-export { type JournalTexts, type LedgerEnd, Packet, unpack, ledgerWriter, unpackWrites } from './store/packing.ts';
+export { type JournalTexts, type LedgerEnd, Packet, unpack, ledgerWriter, unpackWrites, type LARGE_VALUE_BYTES} from './store/packing.ts';
 export { addEntryKeys, addInputKeys, hashIndexKey } from './store/history-index.ts';
 export { WINDOW_BYTES_MAX } from './store/history-keeper.ts';
 export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.ts';
@@ -218,3 +218,5 @@ export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from 
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
 export type { createProxyAgent, followProxyVariables } from './proxy/clients.ts';
+export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
+export type { escaped } from './store/large-values.ts';

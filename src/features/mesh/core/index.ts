@@ -61,3 +61,5 @@ export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
 export { Root } from './members/root.ts';
 export type * from './members/types.ts';
 export { MODULE_FAULT } from './operator-actions.ts';
+export type { Member } from './members/roster.ts';
+export type { findAway } from './members/presence.ts';
