@@ -9,7 +9,6 @@
  * sender's clock unless noted.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { PresenceChange } from './presence.ts';
 import type {
   ActCounts,
   ActRequest,
@@ -226,3 +225,9 @@ export type RootToSector =
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
   | SurveyRequest
   | (SurveyAnswer & { readonly isLast: boolean });
+
+/** Part of the difference between two snapshots of a sector's connected members. */
+export interface PresenceChange {
+  readonly type: 'present' | 'departed';
+  readonly members: readonly string[];
+}

@@ -3,14 +3,9 @@
  * travel, and only when the root asks. Each set of names is an immutable snapshot.
  */
 import { chunks } from './link.ts';
+import type { PresenceChange } from './messages.ts';
 
 export type Names = ReadonlySet<string>;
-
-/** Part of the difference between two snapshots. */
-export interface PresenceChange {
-  readonly type: 'present' | 'departed';
-  readonly members: readonly string[];
-}
 
 export const NO_NAMES: Names = new Set();
 
