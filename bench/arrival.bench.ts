@@ -1,10 +1,10 @@
 /**
  * How many simulated agents commit within 10 ms of the target time, when 1 % of them are dead. Latencies are drawn from the model in
- * src/features/mesh/simulation/latency-model.ts, so the figures describe the scheduling algorithm and no real network. Baseline on the same
+ * src/compat/mesh/simulation/latency-model.ts, so the figures describe the scheduling algorithm and no real network. Baseline on the same
  * draws: each message is sent early by its predicted latency, and the agent acts on receipt.
  */
-import { CLASSES, SHAPE, TAUS } from '../src/features/mesh/core/index.ts';
-import { PlannerRounds as Fleet, type Round, WINDOW_MS } from '../src/features/mesh/simulation/planner.ts';
+import { CLASSES, SHAPE, TAUS } from '../src/compat/mesh/core/index.ts';
+import { PlannerRounds as Fleet, type Round, WINDOW_MS } from '../src/compat/mesh/simulation/planner.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { operationRows } from './arrival/operations.ts';
 

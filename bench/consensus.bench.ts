@@ -6,7 +6,7 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ConsensusGroup, type Memory, openMemory } from '../src/index.ts';
+import { type ConsensusGroup, type Memory, openMemory } from '../src/entry/index.ts';
 import { NatsServer } from '../test/runtime/nats/server.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, type Agent, defineContract, fleet, type RunningFleet, Type } from '../src/index.ts';
+import { agent, type Agent, defineContract, fleet, type RunningFleet, Type } from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 5;

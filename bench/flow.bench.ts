@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/index.ts';
+import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/entry/index.ts';
 import type { Id, Json } from '../src/core/kernel/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

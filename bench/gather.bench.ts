@@ -7,7 +7,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { agent, fleet, type GatherOptions, type RunningFleet } from '../src/index.ts';
+import { agent, fleet, type GatherOptions, type RunningFleet } from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { AskAgents, AskMembers, askModel, type Plain, plainCalls } from './gather/calls.ts';
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { agent, defineContract, fleet, type KafkaTopic, Type } from '../src/index.ts';
+import { agent, defineContract, fleet, type KafkaTopic, Type } from '../src/entry/index.ts';
 import { hasKafka, startKafka } from '../test/fixtures/kafka.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

@@ -8,7 +8,7 @@ import { memory } from '../src/core/contracts/index.ts';
 import { canonicalJson, hex, type Random, seededRandom, utf8 } from '../src/core/kernel/index.ts';
 import type { Contract, Crypto } from '../src/core/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
-import { DEFAULT_TRUST } from '../src/features/memory/trust/index.ts';
+import { DEFAULT_TRUST } from '../src/core/trust/index.ts';
 import type { MemoryHost } from '../test/fixtures/memory-host.ts';
 import { MemoryNet } from '../test/fixtures/memory-net.ts';
 import { quantile } from '../tools/bench/figures.ts';

@@ -5,7 +5,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { openMesh } from '../src/index.ts';
+import { openMesh } from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const AGENTS = 32_143; // 14 of 15 are no people

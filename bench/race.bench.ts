@@ -1,7 +1,7 @@
 /** What racing a signal costs the other awaits of a handler, and how `ctx.map` scales with its number of items. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { agent, type Agent, type AgentContext, defineContract, fleet, Type } from '../src/index.ts';
+import { agent, type Agent, type AgentContext, defineContract, fleet, Type } from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 5;

@@ -5,7 +5,7 @@
 import type { AttemptHistory } from '../src/features/run/history/reputation/history.ts';
 import { reputations } from '../src/features/run/history/reputation/score.ts';
 import { seededRandom } from '../src/core/kernel/index.ts';
-import { eigenTrust } from '../src/features/memory/trust/index.ts';
+import { eigenTrust } from '../src/core/trust/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const TASKS = 600;

@@ -1,7 +1,7 @@
 /** CPU time of commands that do next to nothing, with a warm compile cache. Baseline in each round: an empty Node process. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { agent, defineContract, fleet, Type } from '../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../src/entry/fleet.ts';
 import { compiled, run } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { smallPackage, temporary } from '../tools/bench/repositories.ts';

@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connectFleet, defineContract, type FleetClient, Type } from '../src/index.ts';
+import { connectFleet, defineContract, type FleetClient, Type } from '../src/entry/index.ts';
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

@@ -11,7 +11,7 @@ import { compactJavaScript, indentWithTabs } from './pack/compact.ts';
 import { reachableFiles, removeInternalDeclarations } from './pack/declarations.ts';
 
 rmSync('dist', { recursive: true, force: true });
-const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
+const projects = ['src/surfaces/cli', 'src/entry', 'src/features/run/goals', 'src/features/decide/core'];
 execFileSync('node_modules/.bin/tsc', ['-b', ...projects], { stdio: 'inherit' });
 writeDistManifest();
 await writeBridges();
@@ -26,11 +26,9 @@ if (missing.length > 0) throw new Error(`package.json exports ${missing.join(', 
 const entryPoints = Object.values(exports)
   .flatMap((entry) => (typeof entry === 'string' ? [] : (entry.types ?? [])))
   .map((types) => resolve(types));
-// The files directly in dist/ are entry points, or parts of one.
-removeInternalDeclarations(
-  reachableFiles(entryPoints),
-  (path) => entryPoints.includes(path) || dirname(path) === resolve('dist'),
-);
+// The files in these folders are entry points, or parts of one.
+const entryFolders = new Set([resolve('dist/entry'), resolve('dist/compat/deprecated')]);
+removeInternalDeclarations(reachableFiles(entryPoints), (path) => entryPoints.includes(path) || entryFolders.has(dirname(path)));
 const reached = reachableFiles(entryPoints);
 
 for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {

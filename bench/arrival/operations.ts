@@ -1,7 +1,7 @@
 /** Arrival through the whole protocol: the root, coordinators and agent hosts on a simulated network choose the target time. */
-import { type MeshWorldOptions, runMesh } from '../../src/features/mesh/simulation/world.ts';
+import { type MeshWorldOptions, runMesh } from '../../src/compat/mesh/simulation/world.ts';
 import type { mesh } from '../../src/core/contracts/index.ts';
-import { SHAPE } from '../../src/features/mesh/core/index.ts';
+import { SHAPE } from '../../src/compat/mesh/core/index.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
 
 const WINDOW_MS = 10;

@@ -1,11 +1,11 @@
 /** A fleet whose handler waits as if for I/O, with a fixed concurrency on each node. It answers with its process and that one's memory. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 
 const WAIT_MS = 200;
 const CONCURRENCY = 16;
 
-export const skein = (await import(new URL('../../dist/index.js', import.meta.url).href)) as typeof Skein;
+export const skein = (await import(new URL('../../dist/entry/index.js', import.meta.url).href)) as typeof Skein;
 const { agent, defineContract, fleet, Type } = skein;
 
 export const Fetch = defineContract('fetch', Type.Object({ n: Type.Integer() }), {

@@ -1,7 +1,7 @@
 /** The work that the members do, and the baseline: the same calls without a mesh. */
 import { Agent, get } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { type Contract, defineContract, Type } from '../../src/index.ts';
+import { type Contract, defineContract, Type } from '../../src/entry/index.ts';
 
 const Question = Type.Object({ path: Type.String() });
 type Asking = Contract<{ path: string }, string>;

@@ -1,5 +1,5 @@
 /** The process of the joined members. It also makes their baseline's calls, for each path that it is sent. */
-import { joinMesh } from '../../src/index.ts';
+import { joinMesh } from '../../src/entry/index.ts';
 import { AskMembers, askModel, plainCalls } from './calls.ts';
 
 const [home, port, count] = [process.argv[2]!, Number(process.argv[3]), Number(process.argv[4])];

@@ -1,5 +1,5 @@
 /** One phase of the growth benchmark in a process of its own: `fill FROM TO`, `wait COUNT` or `open`. Prints its figures as JSON. */
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 
 export interface PhaseResult {
   readonly openMs: number;
@@ -9,7 +9,7 @@ export interface PhaseResult {
 const IN_FLIGHT = 256;
 
 const { agent, defineContract, fleet, Type } = (await import(
-  new URL('../../dist/index.js', import.meta.url).href
+  new URL('../../dist/entry/index.js', import.meta.url).href
 )) as typeof Skein;
 const [home, phase, ...numbers] = process.argv.slice(2) as [string, string, ...string[]];
 const schema = Type.Object({ n: Type.Integer(), text: Type.String() });

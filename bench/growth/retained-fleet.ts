@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 
 export interface RetainedMemory {
   readonly rssMb: number;
@@ -28,7 +28,7 @@ let aheadMs = count === 0 ? EXPIRED_MS : 0;
 Date.now = () => realNow() + aheadMs;
 
 const { agent, defineContract, fleet, Type } = (await import(
-  new URL('../../dist/index.js', import.meta.url).href
+  new URL('../../dist/entry/index.js', import.meta.url).href
 )) as typeof Skein;
 const schema = Type.Object({ n: Type.Integer(), text: Type.String() });
 const [Work, Visit] = [defineContract('work', schema), defineContract('visit', schema, { user: 'n', orderingKey: 'n' })];

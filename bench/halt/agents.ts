@@ -5,7 +5,7 @@
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as after } from 'node:timers/promises';
-import { openMesh, type Told } from '../../src/index.ts';
+import { openMesh, type Told } from '../../src/entry/index.ts';
 
 const [home, count] = process.argv.slice(2) as [string, string];
 const LOOK_MS = 2;

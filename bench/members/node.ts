@@ -1,7 +1,7 @@
 /** One node of the `members` benchmark. Its members log when they were prepared and when they acted, for Skein and the baselines alike. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@nats-io/transport-node';
-import type { ActOptions } from '../../src/index.ts';
+import type { ActOptions } from '../../src/entry/index.ts';
 import { ACTIONS, type Broadcast, BROADCAST_SUBJECT, machineMs, type MemberLog, type NodeSettings } from './workload.ts';
 import { prepareMs, skein, type Workload } from './workload.ts';
 

@@ -1,7 +1,7 @@
 /** What the processes of the `members` benchmark share. */
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 
-export const skein = (await import(new URL('../../dist/index.js', import.meta.url).href)) as typeof Skein;
+export const skein = (await import(new URL('../../dist/entry/index.js', import.meta.url).href)) as typeof Skein;
 const { defineContract, Type } = skein;
 
 /** The actions of members that are prepared at once, and of members that take from 20 ms to 3 s. */

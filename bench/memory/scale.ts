@@ -1,5 +1,5 @@
 /** One phase of the memory scale benchmark in a process of its own: `fill FROM TO` or `open`. Prints its figures as JSON. */
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 import { sentence } from './sentences.ts';
 
 export interface PhaseResult {
@@ -13,7 +13,7 @@ export interface PhaseResult {
 
 const IN_FLIGHT = 100;
 
-const { openMemory } = (await import(new URL('../../dist/index.js', import.meta.url).href)) as typeof Skein;
+const { openMemory } = (await import(new URL('../../dist/entry/index.js', import.meta.url).href)) as typeof Skein;
 const [home, phase, ...numbers] = process.argv.slice(2) as [string, string, ...string[]];
 const cpuMs = (): number => (process.cpuUsage().user + process.cpuUsage().system) / 1000;
 

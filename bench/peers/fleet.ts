@@ -1,9 +1,9 @@
 /** The pipeline as a fleet with one agent, on the compiled package. */
-import type * as Skein from '../../src/fleet.ts';
+import type * as Skein from '../../src/entry/fleet.ts';
 import { CONCURRENCY, executed, step, STEPS } from './workload.ts';
 
 const { agent, defineContract, fleet, Type } = (await import(
-  new URL('../../dist/fleet.js', import.meta.url).href
+  new URL('../../dist/entry/fleet.js', import.meta.url).href
 )) as typeof Skein;
 
 const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() });

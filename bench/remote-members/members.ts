@@ -1,8 +1,8 @@
 /** One process of members in the `remote-members` benchmark. Each member logs when it commits. */
-import type * as Member from '../../src/member.ts';
+import type * as Member from '../../src/entry/member.ts';
 import { load, machineMs, serveOrders, SWITCH, VOTE } from './workload.ts';
 
-const { connectMember } = await load<typeof Member>('member');
+const { connectMember } = await load<typeof Member>('entry/member');
 
 /** One member in this many fails in each gather. */
 const FAILING_ONE_IN = 20;

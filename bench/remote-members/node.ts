@@ -1,10 +1,10 @@
 /** One node of the `remote-members` benchmark, with its HTTP server. Leases and limits have their defaults. */
-import type * as Skein from '../../src/index.ts';
+import type * as Skein from '../../src/entry/index.ts';
 import type * as Cli from '../../src/surfaces/cli/index.ts';
 import type * as Http from '../../src/surfaces/http/index.ts';
 import { load, machineMs, type NodeSettings, serveOrders, SWITCH, VOTE } from './workload.ts';
 
-const { agent, defineContract, fleet, Type } = await load<typeof Skein>('index');
+const { agent, defineContract, fleet, Type } = await load<typeof Skein>('entry/index');
 const { processSurface } = await load<typeof Cli>('surfaces/cli/index');
 const { openAccess, serveApi } = await load<typeof Http>('surfaces/http/index');
 

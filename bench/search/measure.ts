@@ -12,9 +12,9 @@ import type { MessageFilter, OpenFleetOptions } from '../../src/features/fleet/i
 import type { PartitionReader } from '../../src/features/fleet/inspect/source.ts';
 import { IndexBatch } from '../../src/features/fleet/search/batch.ts';
 import type { Entry, Secret } from '../../src/features/fleet/search/entry.ts';
-import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { Deployments, requireFleet, searchMessages } from '../../src/operations/index.ts';
-import { openRuns } from '../../src/runs.ts';
+import { openRuns } from '../../src/entry/runs.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
 
 export interface Setting {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Desk, openMesh } from '../../src/index.ts';
+import { Desk, openMesh } from '../../src/entry/index.ts';
 import { HaltRegister, openOperator } from '../../src/runtime/embedded/index.ts';
 import { until } from '../runtime/supervisor/world.ts';
 

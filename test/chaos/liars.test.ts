@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { openMesh } from '../../src/index.ts';
-import { SHAPE } from '../../src/features/mesh/core/index.ts';
+import { openMesh } from '../../src/entry/index.ts';
+import { SHAPE } from '../../src/compat/mesh/core/index.ts';
 import { askAll, divided } from '../features/mesh/liars.ts';
 import { scaled } from '../seeds.ts';
 

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openHost, type OpenHost } from '../../src/index.ts';
+import { openHost, type OpenHost } from '../../src/entry/index.ts';
 import type { Actor } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';

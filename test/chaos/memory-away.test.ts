@@ -1,7 +1,7 @@
 /** What a real host finds that was away while the others cut their logs. */
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/index.ts';
+import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/entry/index.ts';
 import { memory } from '../../src/core/contracts/index.ts';
 import { committedRecords } from '../../src/features/memory/open.ts';
 import { temporary } from '../features/run/repositories.ts';

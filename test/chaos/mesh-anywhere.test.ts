@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Ask } from '../../src/fleet.ts';
+import { Ask } from '../../src/entry/fleet.ts';
 import { hasOpenssl, issue } from '../cluster/security/certificates.ts';
 import { Switch } from '../features/fleet/mesh/meshes.ts';
 import { executable } from '../fixtures/browser.ts';

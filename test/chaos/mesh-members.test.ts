@@ -4,7 +4,7 @@
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connectFleet, defineContract, joinMesh, Type } from '../../src/index.ts';
+import { connectFleet, defineContract, joinMesh, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from '../cluster/cluster.ts';
 
 const Switch = defineContract('edge.intent.switch.v1', Type.Object({}));

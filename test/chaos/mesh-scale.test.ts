@@ -4,9 +4,9 @@
  * delays have heavy tails all the time. What is reported is held against the books.
  */
 import { expect, test } from 'vitest';
-import { countOnTime, MeshWorld, runMesh } from '../../src/features/mesh/simulation/world.ts';
+import { countOnTime, MeshWorld, runMesh } from '../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../src/core/contracts/index.ts';
-import { type Shape, SHAPE } from '../../src/features/mesh/core/index.ts';
+import { type Shape, SHAPE } from '../../src/compat/mesh/core/index.ts';
 import { around, saying } from '../features/mesh/planted.ts';
 import { SOAK } from '../seeds.ts';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { openMesh } from '../../src/index.ts';
+import { openMesh } from '../../src/entry/index.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-hang-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));

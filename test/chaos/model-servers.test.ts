@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type ModelServers, openModels } from '../../src/index.ts';
+import { type ModelServers, openModels } from '../../src/entry/index.ts';
 import { freePort } from '../../src/features/run/workspace/io/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 import { scaled } from '../seeds.ts';

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { memberProofTest } from '../features/fleet/mesh/member-proofs.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';

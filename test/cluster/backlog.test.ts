@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { connectFleet } from '../../src/fleet.ts';
+import { connectFleet } from '../../src/entry/fleet.ts';
 import { backlogTests, Job, shop } from '../features/fleet/backlog.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

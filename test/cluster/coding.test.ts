@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
-import { agent, defineContract, fleet, openRuns, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../src/entry/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from '../operations/coding/scene.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

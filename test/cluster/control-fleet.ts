@@ -1,6 +1,6 @@
 // What the tests of the control plane share: a fleet whose handlers leave a trace, and the CLI in this process.
 import { openFleet } from '../../src/operations/repo/open.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { main } from '../../src/surfaces/cli/main.ts';
 
 export const Ticket = defineContract(

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { importControl } from '../../src/features/fleet/cluster/control/import.ts';
 import { CONTROL_CHANNEL } from '../../src/features/fleet/cluster/control/tables.ts';
-import { NonRetryableError } from '../../src/index.ts';
+import { NonRetryableError } from '../../src/entry/index.ts';
 import { openHalts } from '../../src/platform/halt/leases.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { Check } from 'typebox/value';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import desk from '../../examples/cluster/fleet.ts';
-import { openFleet } from '../../src/index.ts';
+import { openFleet } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { databaseFindings } from '../../src/surfaces/cli/cluster/doctor-database.ts';
 import { main, processSurface } from '../../src/surfaces/cli/index.ts';

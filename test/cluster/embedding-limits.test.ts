@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { describeActiveHalts } from '../../src/features/fleet/monitoring/metrics.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { embeddingsServer, opened } from '../features/memory/embeddings-server.ts';
 import { SOAK } from '../seeds.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

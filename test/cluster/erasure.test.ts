@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userHash } from '../../src/core/protocol/user-key.ts';
-import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { postgresBlobs } from '../../src/runtime/postgres/blobs.ts';
 import {
   cli,

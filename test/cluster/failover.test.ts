@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const Job = defineContract('job', Type.Object({ n: Type.Number() }));

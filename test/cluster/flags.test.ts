@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, defineFlag, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, defineFlag, fleet, Type } from '../../src/entry/index.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const Ask = defineContract('ask', Type.Object({ key: Type.String() }), { orderingKey: 'key' });

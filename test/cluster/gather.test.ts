@@ -1,7 +1,7 @@
 /** `mesh.gather` across the nodes of a cluster. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const Vote = defineContract('vote', Type.Object({ topic: Type.String() }), { result: Type.String(), orderingKey: 'topic' });

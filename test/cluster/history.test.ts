@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { importFleet, undoImport } from '../../src/features/fleet/cluster/import.ts';
 import { explainInCluster, pruneCluster } from '../../src/operations/ledger/cluster.ts';
 import { proveInCluster, verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const Order = defineContract('order', Type.Object({ text: Type.String() }));

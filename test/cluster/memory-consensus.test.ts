@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialPrimary, questionKey, slotId } from '../../src/features/memory/core/consensus/group.ts';
 import { readGroup } from '../../src/features/memory/group-file.ts';
-import { connectMemory, openMemory } from '../../src/index.ts';
+import { connectMemory, openMemory } from '../../src/entry/index.ts';
 import { openOperator } from '../../src/runtime/embedded/index.ts';
 import { scratchProject } from '../manual/examples.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';

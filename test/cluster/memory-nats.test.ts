@@ -2,7 +2,7 @@ import { getServers, setServers } from 'node:dns/promises';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { openMemory } from '../../src/index.ts';
+import { openMemory } from '../../src/entry/index.ts';
 import { nameServer } from '../features/memory/name-server.ts';
 import { temporary } from '../features/run/repositories.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, connectFleet, fleet } from '../../src/index.ts';
+import { agent, connectFleet, fleet } from '../../src/entry/index.ts';
 import { outcomes, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { startApi } from '../surfaces/http/fixture.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { idle, joined, PATIENT, recorder, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { filesWith, tablesWith } from '../features/fleet/erasure.ts';
 import { accountingTests } from '../features/fleet/mesh/accounting.ts';

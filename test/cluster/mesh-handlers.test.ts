@@ -1,6 +1,6 @@
 /** The actions and gathers of a handler across the nodes of a cluster. */
 import { describe, expect, it } from 'vitest';
-import { connectFleet, defineContract, Type } from '../../src/index.ts';
+import { connectFleet, defineContract, Type } from '../../src/entry/index.ts';
 import { joined, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

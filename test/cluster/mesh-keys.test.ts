@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { importFleet } from '../../src/features/fleet/cluster/import.ts';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from '../features/fleet/mesh/key-holders.ts';
 import { checkSender } from '../features/fleet/mesh/member-proofs.ts';
 import { idle, PATIENT, Vote } from '../features/fleet/mesh/meshes.ts';

@@ -1,6 +1,6 @@
 /** A remote member that moves between the nodes of a cluster. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { idle, recorder, SAFE, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
 import { startApi } from '../surfaces/http/fixture.ts';

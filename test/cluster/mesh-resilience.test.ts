@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 import { command } from '../features/fleet/mesh/meshes.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { remote, skein } from './control-fleet.ts';

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connectFleet } from '../../src/index.ts';
+import { connectFleet } from '../../src/entry/index.ts';
 import { Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

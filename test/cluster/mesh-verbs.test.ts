@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { agent, Ask, Broadcast, Delegate, fleet } from '../../src/index.ts';
+import { agent, Ask, Broadcast, Delegate, fleet } from '../../src/entry/index.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { joined, PATIENT } from '../features/fleet/mesh/meshes.ts';
 import { clusterPlace } from '../features/fleet/places.ts';

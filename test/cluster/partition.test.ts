@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const fields = Type.Object({ key: Type.String(), n: Type.Optional(Type.Unknown()) });

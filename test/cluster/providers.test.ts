@@ -1,6 +1,6 @@
 /** Fleets on PostgreSQL as providers offer it: behind a pooler, in a given schema, with few connections and other defaults. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';

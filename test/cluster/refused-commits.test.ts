@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { on, skein } from './control-fleet.ts';
 

@@ -5,9 +5,9 @@ import { readClusterStatus } from '../../src/features/fleet/cluster/control/stat
 import { startRegions } from '../../src/features/fleet/cluster/regions/start.ts';
 import { explainInCluster, pruneCluster } from '../../src/operations/ledger/cluster.ts';
 import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
-import { shard } from '../../src/shards.ts';
+import { shard } from '../../src/entry/shards.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { unpacked } from '../features/fleet/erasure.ts';
 

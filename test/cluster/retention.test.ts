@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { expireClaims } from '../../src/features/fleet/cluster/memory-claims.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { retentionTests } from '../features/fleet/retention.ts';

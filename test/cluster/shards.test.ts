@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { connectFleet, openShard } from '../../src/index.ts';
-import { IncidentStatus, offerFromFleet } from '../../src/shards.ts';
+import { connectFleet, openShard } from '../../src/entry/index.ts';
+import { IncidentStatus, offerFromFleet } from '../../src/entry/shards.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 

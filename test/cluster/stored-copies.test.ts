@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
 import { rotateKeys } from '../../src/features/fleet/cluster/security/keyring.ts';
-import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { pruneCluster } from '../../src/operations/ledger/cluster.ts';
 import { migrate } from '../../src/runtime/postgres/index.ts';
 import { wholeValueSql } from '../../src/runtime/postgres/large-value-tables.ts';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
 import { SDKS } from '../features/llm/sdks.ts';
 import { startApi } from '../surfaces/http/fixture.ts';

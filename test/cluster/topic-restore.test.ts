@@ -2,7 +2,7 @@ import { readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { everyNodeSupports } from '../../src/features/fleet/cluster/roster.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 import { KEYS_PER_ORDER, placeOrders, workShop } from '../features/fleet/work-shop.ts';

@@ -4,7 +4,7 @@ import { userHash } from '../../src/core/protocol/user-key.ts';
 import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
 import { partitionDirectory } from '../../src/features/fleet/names.ts';
 import { copyUnlessErasing } from '../../src/features/fleet/users/erasure-fence.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';

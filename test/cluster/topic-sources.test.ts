@@ -1,7 +1,7 @@
 import { cpSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { partitionDirectory } from '../../src/features/fleet/names.ts';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connectFleet } from '../../src/fleet.ts';
+import { connectFleet } from '../../src/entry/fleet.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';

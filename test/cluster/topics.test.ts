@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { connectFleet, defineContract, Type } from '../../src/index.ts';
+import { connectFleet, defineContract, Type } from '../../src/entry/index.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 

@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { startLink } from '../features/fleet/mesh/remote-members.ts';
 import { TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';

@@ -14,8 +14,8 @@ import {
   migrateStore,
   readOldestLetters,
 } from '../../src/runtime/postgres/index.ts';
-import { Ask, fleet, person } from '../../src/index.ts';
-import { shard } from '../../src/shards.ts';
+import { Ask, fleet, person } from '../../src/entry/index.ts';
+import { shard } from '../../src/entry/shards.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 

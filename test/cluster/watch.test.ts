@@ -2,7 +2,7 @@ import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { watchFleet } from '../../src/index.ts';
+import { watchFleet } from '../../src/entry/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, scene } from '../operations/coding/scene.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { idle, PATIENT, SAFE, Switch } from '../features/fleet/mesh/meshes.ts';
 import { opened, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';

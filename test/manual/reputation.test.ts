@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openFleet } from '../../src/index.ts';
+import { openFleet } from '../../src/entry/index.ts';
 import { blockOf, blocksOf, type Project, scratchProject } from './examples.ts';
 
 async function json(project: Project, command: string, code = 0) {

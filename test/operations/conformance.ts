@@ -1,6 +1,6 @@
 /** What every `Deployment` must do, with a real fleet running on it. */
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import * as operations from '../../src/operations/index.ts';
 import { openFleet } from '../../src/operations/repo/index.ts';
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { skein } from '../cluster/control-fleet.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { conformsAsDeployment } from './conformance.ts';

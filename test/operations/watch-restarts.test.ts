@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { watchFleet } from '../../src/index.ts';
+import { watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { typedHere } from '../features/run/process.ts';
 import { git, temporary } from '../features/run/repositories.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { agent, fleet, watchFleet } from '../../src/index.ts';
+import { agent, fleet, watchFleet } from '../../src/entry/index.ts';
 import { Changed, Progressed, Work, Worked } from '../../src/operations/watch/messages.ts';
 import { NEW_TICKET } from '../../src/operations/watch/ticket-state.ts';
 import { opened } from '../features/fleet/running-fleets.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import * as deprecated from '../../src/deprecated.ts';
-import * as skein from '../../src/index.ts';
+import * as deprecated from '../../src/compat/deprecated/index.ts';
+import * as skein from '../../src/entry/index.ts';
 import { FUNCTIONS, OMITTED, OPENERS } from './subjects.ts';
 
 const functions = Object.entries(skein).filter(([name, value]) => typeof value === 'function' && !(name in deprecated));

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import * as lazy from '../../src/deprecated-lazy.ts';
-import { Desk } from '../../src/features/mesh/commands.ts';
-import * as skein from '../../src/index.ts';
+import * as lazy from '../../src/compat/deprecated/lazy.ts';
+import { Desk } from '../../src/compat/mesh/commands.ts';
+import * as skein from '../../src/entry/index.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
@@ -31,7 +31,7 @@ it.for(Object.entries(LIMITS))(
     const source = new URL('../../src/', import.meta.url).href;
     const own = loaded.filter((url) => url.startsWith(source)).map((url) => url.slice(source.length));
     const [ownMax, dependenciesMax, features] = limits;
-    expect(own).toContain('contracts-and-errors.ts');
+    expect(own).toContain('entry/contracts-and-errors.ts');
     expect(own.length).toBeLessThanOrEqual(ownMax);
     expect(loaded.length - own.length).toBeLessThanOrEqual(dependenciesMax);
     expect(features).toEqual(expect.arrayContaining(own.flatMap((path) => /^features\/(\w+)/.exec(path)?.[1] ?? [])));
@@ -42,7 +42,7 @@ it.for(Object.entries(LIMITS))(
 
 it('the root exports every name of every entry point, as the same value', async () => {
   for (const name of ['fleet', 'client', 'memory', 'mesh', 'runs', 'testing']) {
-    const entries = Object.entries(await import(`../../src/${name}.ts`));
+    const entries = Object.entries(await import(`../../src/entry/${name}.ts`));
     expect(entries.filter(([key, value]) => Reflect.get(skein, key) !== value)).toEqual([]);
   }
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import * as deprecated from '../../src/deprecated.ts';
+import * as deprecated from '../../src/compat/deprecated/index.ts';
 import { SEED } from '../seeds.ts';
 import type { Report } from './program.ts';
 import { runProgram } from './run.ts';

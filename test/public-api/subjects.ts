@@ -1,7 +1,7 @@
 /** A valid call of every public function, and of the methods of what they open. The tests derive hostile calls from these. */
 import { execFileSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
-import * as skein from '../../src/index.ts';
+import * as skein from '../../src/entry/index.ts';
 import { Guarded } from './hostile.ts';
 
 const { agent, defineContract, Type } = skein;

@@ -10,7 +10,7 @@ const PIXEL = 'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP8z8BQD
 
 /** Starts a run, or with the argument `reply` continues it. */
 const PROGRAM = `
-import { openRuns } from '${join(import.meta.dirname, '../../src/index.ts')}';
+import { openRuns } from '${join(import.meta.dirname, '../../src/entry/index.ts')}';
 const [step, spec, sandbox] = process.argv.slice(2);
 const value = (outcome) => { if (!outcome.ok) throw new Error(JSON.stringify(outcome.problem)); return outcome.value; };
 const runs = value(await openRuns('.'));

@@ -1,6 +1,6 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
-import type { Fleet, Outcome } from '../../src/index.ts';
+import type { Fleet, Outcome } from '../../src/entry/index.ts';
 import { parseEntryBody, readRunLogs } from '../../src/features/run/history/run-logs.ts';
 import { WorkActor } from '../../src/features/run/core/index.ts';
 import { typedHere } from '../features/run/process.ts';

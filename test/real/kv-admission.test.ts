@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { openModels } from '../../src/index.ts';
+import { openModels } from '../../src/entry/index.ts';
 import { freePort } from '../../src/features/run/workspace/io/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 

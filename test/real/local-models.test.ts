@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, vi } from 'vitest';
-import { openMemory } from '../../src/index.ts';
+import { openMemory } from '../../src/entry/index.ts';
 import { found, newHome, opened } from '../features/memory/embeddings-server.ts';
 import { modelHub } from '../features/memory/model-hub.ts';
 

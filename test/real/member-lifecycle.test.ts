@@ -4,7 +4,7 @@ import { realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
 import { command, idle, Switch } from '../features/fleet/mesh/meshes.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { fleet } from '../../src/index.ts';
+import { fleet } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../cluster/security/certificates.ts';
 import { idle, Switch } from '../features/fleet/mesh/meshes.ts';

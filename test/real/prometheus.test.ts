@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleetProbes } from '../../src/features/fleet/monitoring/health.ts';
-import { agent, defineContract, fleet, openMemory, openMesh, openModels, openShard, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, openMemory, openMesh, openModels, openShard, Type } from '../../src/entry/index.ts';
 import { prometheusRules } from '../../src/platform/index.ts';
 import { monitoringMount } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';

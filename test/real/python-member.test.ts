@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, Ask, defineContract, fleet, Type, worker } from '../../src/index.ts';
+import { agent, Ask, defineContract, fleet, Type, worker } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../cluster/security/certificates.ts';
 import { checkSender } from '../features/fleet/mesh/member-proofs.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
 import { decideApproval } from '../../src/features/flow/approval-store.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 
 export const SKEIN = ['--conditions=skein-source', new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname];

@@ -10,22 +10,22 @@ const inRepository = (path) => join(import.meta.dirname, '../..', path);
 it('the API reference is up to date (npm run generate)', () => {
   expect(readFileSync(inRepository('docs/reference/api.md'), 'utf8')).toBe(
     apiPage(
-      inRepository('src/index.ts'),
-      inRepository('src/deprecated.ts'),
-      inRepository('src/shards.ts'),
-      inRepository('src/member.ts'),
+      inRepository('src/entry/index.ts'),
+      inRepository('src/compat/deprecated/index.ts'),
+      inRepository('src/entry/shards.ts'),
+      inRepository('src/entry/member.ts'),
       inRepository('src/features/decide/core/index.ts'),
     ),
   );
 });
 
 it('every export is either documented or marked as deprecated', async () => {
-  const deprecated = exportsOf(inRepository('src/deprecated.ts'));
+  const deprecated = exportsOf(inRepository('src/compat/deprecated/index.ts'));
   expect(deprecated.filter(({ specifier }) => !specifier.getFullText().includes('@deprecated')).map(({ name }) => name)).toEqual(
     [],
   );
-  const known = exportsOf(inRepository('src/index.ts')).map(({ name }) => name);
-  expect(Object.keys(await import('../../src/index.ts')).filter((name) => !known.includes(name))).toEqual([]);
+  const known = exportsOf(inRepository('src/entry/index.ts')).map(({ name }) => name);
+  expect(Object.keys(await import('../../src/entry/index.ts')).filter((name) => !known.includes(name))).toEqual([]);
 });
 
 it('shows signatures and members, hides deprecated members, and rejects an export without a comment', () => {

@@ -106,9 +106,33 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'trust imports its feature',
-    { 'src/features/memory/trust/a.ts': "import '../core/index.ts';" },
-    'features/memory/trust may not import features/memory/core',
+    'trust imports a feature',
+    { 'src/core/trust/a.ts': "import '../../features/memory/core/index.ts';" },
+    'core/trust may not import features/memory/core',
+  ],
+  [
+    'layers',
+    'a feature imports compat',
+    { 'src/features/fleet/a.ts': "import '../../compat/mesh/index.ts';" },
+    'features/fleet may not import compat/mesh',
+  ],
+  [
+    'layers',
+    'an operation imports compat',
+    { 'src/operations/a.ts': "import '../compat/mesh/index.ts';" },
+    'operations may not import compat/mesh',
+  ],
+  [
+    'layers',
+    'shared code imports a feature',
+    { 'src/shared/llm/a.ts': "import '../../features/flow/index.ts';" },
+    'shared/llm may not import features/flow',
+  ],
+  [
+    'layers',
+    'the flow imports the inference without its hook',
+    { 'src/features/flow/a.ts': "import '../../compat/inference/index.ts';" },
+    'imports compat/inference directly',
   ],
   [
     'layers',
@@ -143,8 +167,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'an entry point imports a surface',
-    { 'src/a.ts': "import './surfaces/cli/index.ts';" },
-    '. may not import surfaces/cli',
+    { 'src/entry/a.ts': "import '../surfaces/cli/index.ts';" },
+    'entry may not import surfaces/cli',
   ],
   [
     'layers',

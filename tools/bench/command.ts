@@ -10,7 +10,7 @@ const SAMPLE_MS = 50;
 
 /** Compiles what changed and answers the program's path: what people start is JavaScript, not types stripped on the way. */
 export function compiled(): string {
-  execFileSync(process.execPath, [join(top, 'node_modules/typescript/bin/tsc'), '-b', 'src', 'src/surfaces/cli'], {
+  execFileSync(process.execPath, [join(top, 'node_modules/typescript/bin/tsc'), '-b', 'src/entry', 'src/surfaces/cli'], {
     cwd: top,
     stdio: 'inherit',
   });

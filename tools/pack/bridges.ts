@@ -9,7 +9,7 @@ type Conditions = Readonly<Record<string, string | undefined>>;
  * These files are themselves given to the bundler, so that they use the application's copy of the OpenAI Agents SDK. A second copy would
  * not have its default client and key.
  */
-const WITH_APPLICATION = /^\.\/dist\/(?:openai-agents\.js$|features\/llm\/openai-agents\/)/;
+const WITH_APPLICATION = /^\.\/dist\/(?:entry\/openai-agents\.js$|features\/llm\/openai-agents\/)/;
 
 export async function writeBridges(): Promise<void> {
   const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly exports: Record<string, Conditions> };

@@ -12,8 +12,14 @@ const PATTERNS = {
     'test/features/run/pull-request*',
     'examples/watch/**',
   ],
-  llm: ['{src,test}/features/{llm,models}/**', 'test/{chaos,manual}/model-servers', 'test/real/{chat-page,kv-admission}'],
+  llm: [
+    'src/shared/llm/**',
+    '{src,test}/features/{llm,models}/**',
+    'test/{chaos,manual}/model-servers',
+    'test/real/{chat-page,kv-admission}',
+  ],
   memory: [
+    'src/core/trust/**',
     '{src,test}/features/memory/**',
     'test/{chaos,cluster,manual}/memory*',
     'test/manual/{guides-memory,semantic-recall}',
@@ -21,6 +27,7 @@ const PATTERNS = {
     'examples/memory/**',
   ],
   mesh: [
+    'src/compat/mesh/**',
     '{src,test}/features/{mesh,shards}/**',
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
@@ -44,6 +51,7 @@ const PATTERNS = {
     'test/real/{kubernetes,prometheus}',
   ],
   fleet: [
+    'src/compat/inference/**',
     '{src,test}/features/{fleet,flow,decide}/**',
     'test/chaos/{fleet-kill,flood}',
     'test/manual/{approvals,budgets,decide,external-agents,feature-flags,fleets,flows,guides-fleet,soak,testing}',

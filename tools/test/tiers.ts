@@ -119,7 +119,7 @@ export const SEEDED: readonly string[] = [
 /** Unit tests that start processes. They run in forked workers, because a start from a vitest thread takes several times as long. */
 export const MACHINE: readonly string[] = [
   'src/runtime/embedded/**/*.test.ts',
-  'src/{features,operations}/**/{io,goals}/**/*.test.ts',
+  'src/{compat,features,operations}/**/{io,goals}/**/*.test.ts',
 ];
 
 /** Every test file below the working directory, sorted. */

@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 
 /** Each may import the ones before it. */
-const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts'].map((name) => `core/${name}`);
+const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'trust'].map((name) => `core/${name}`);
 /** The rest of `core/` depends on the foundation alone. */
 const SERVICES = ['core/budget', 'core/governance', 'core/host'];
 /** The features whose API a feature may import. */
@@ -10,11 +10,9 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
   run: ['memory', 'forges'],
   llm: ['flow'],
-  memory: ['llm'],
 };
-const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'trust'];
+const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config'];
 /** Parts that other features and the operations may import. They import no feature themselves. */
-const TRUST = 'features/memory/trust';
 const SHARED_IO = ['features/run/workspace/io', 'features/run/agents/io'];
 /** The `io/` folders of a run's stages. Each may import the ones before it. */
 const RUN_IO = [...SHARED_IO, 'features/run/checks/io', 'features/run/goals/io'];
@@ -25,16 +23,17 @@ const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   report: ['shared', 'console', 'http'],
   http: ['shared', 'console'],
 };
-/** The files directly in `src/`. */
-export const PUBLIC_API = '.';
+/** The modules that only list what the package exports. They may take a name from any file. */
+export const PUBLIC_API: readonly string[] = ['entry', 'compat/deprecated'];
+/** The one import of `compat/` by a feature. The flow's project refers to that module for the sake of this file. */
+export const INFERENCE_HOOK = { file: 'src/features/flow/inference.ts', from: 'features/flow', to: 'compat/inference' } as const;
+/** The layers in which each folder is a module. */
+const DIVIDED_LAYERS = /^(?:core|runtime|shared|features|operations|compat|surfaces)$/;
 
 /** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
 export function isDeterministic(module: string): boolean {
   return (
-    FOUNDATION.includes(module) ||
-    SERVICES.includes(module) ||
-    module === TRUST ||
-    /^features\/[^/]+\/(?:contracts|core)$/.test(module)
+    FOUNDATION.includes(module) || SERVICES.includes(module) || /^(?:features|compat)\/[^/]+\/(?:contracts|core)$/.test(module)
   );
 }
 
@@ -43,16 +42,16 @@ export function moduleOf(path: string): string | null {
   const [top, ...folders] = path.split('/').slice(0, -1);
   if (top !== 'src') return null;
   const [layer, name, part = '', inner = ''] = folders;
-  if (layer === undefined) return PUBLIC_API;
+  if (layer === undefined) return '.';
   if (layer === 'operations' && !OPERATION_CHAIN.includes(name ?? '')) return layer;
-  if (name === undefined || !['core', 'runtime', 'features', 'operations', 'surfaces'].includes(layer)) return layer;
+  if (name === undefined || !DIVIDED_LAYERS.test(layer)) return layer;
   if (layer === 'features' && name === 'run') {
     // The stages' deterministic parts form one state machine with the run's actor.
     if (inner === 'core') return 'features/run/core';
     if (inner === 'io') return `features/run/${part}/io`;
     if (part === 'goals' && inner === 'engine') return 'features/run';
   }
-  const hasParts = layer === 'features' || layer === 'operations';
+  const hasParts = layer === 'features' || layer === 'operations' || layer === 'compat';
   return hasParts && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
 }
 
@@ -61,20 +60,30 @@ export function mayImport(from: string, to: string): boolean {
   const [toLayer, toName = '', ...toParts] = to.split('/');
   const [part, toPart] = [parts.at(-1), toParts.at(-1)];
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
-  if (from === PUBLIC_API) return toLayer !== 'surfaces';
+  if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
+  if (from === INFERENCE_HOOK.to) return to === 'features/flow/core';
+  if (to === INFERENCE_HOOK.to) return from === INFERENCE_HOOK.from;
+  if (layer === 'compat') {
+    // A part of `compat/` follows the rules of the feature with its name, and may import that feature.
+    const feature = from.replace('compat/', 'features/');
+    return to === feature || mayImport(feature, to.replace('compat/', 'features/'));
+  }
+  if (toLayer === 'compat') return layer === 'surfaces' && toPart === undefined && !PUBLIC_API.includes(to);
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
   // PostgreSQL stores commits in the embedded store's encoding.
   if (layer === 'runtime') return to === 'core/host' || (name === 'postgres' && to === 'runtime/embedded');
   if (layer === 'platform') return isBelowPlatform;
+  if (layer === 'shared') return isBelowPlatform || to === 'platform' || toLayer === 'shared';
   if (layer === 'surfaces') {
     if (toLayer === 'surfaces') return (SURFACE_IMPORTS[name] ?? ['shared']).includes(toName);
     const isApi = toPart === undefined || toPart === 'goals' || toPart === 'config';
     return to === 'platform' || ((toLayer === 'features' || toLayer === 'operations') && isApi);
   }
-  if ((layer !== 'features' && layer !== 'operations') || from === TRUST) return false;
+  if (layer !== 'features' && layer !== 'operations') return false;
   if (part === 'contracts') return false;
-  if (to === TRUST || to === `${layer}/${name}/contracts`) return true;
+  if (to === `${layer}/${name}/contracts`) return true;
   if (part === 'core') return to === 'core/budget';
+  if (toLayer === 'shared') return true;
   if (RUN_IO.includes(from) && RUN_IO.includes(to)) return RUN_IO.indexOf(to) < RUN_IO.indexOf(from);
   if (part === 'io') return to === 'core/host' || toLayer === 'runtime' || SHARED_IO.includes(to);
   if (isBelowPlatform || to === 'platform' || SHARED_IO.includes(to)) return true;
@@ -86,8 +95,8 @@ export function mayImport(from: string, to: string): boolean {
 }
 
 export function isModule(module: string): boolean {
-  const isLayer = [PUBLIC_API, 'platform', 'operations'].includes(module);
-  return isLayer || isDeterministic(module) || /^(runtime|features|operations|surfaces)\//.test(module);
+  const isLayer = ['entry', 'platform', 'operations'].includes(module);
+  return isLayer || isDeterministic(module) || /^(runtime|shared|features|operations|compat|surfaces)\//.test(module);
 }
 
 /** The repository path that a relative import in `path` refers to. */

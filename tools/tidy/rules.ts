@@ -5,7 +5,7 @@
 import { posix } from 'node:path';
 import { findOwner } from '../test/capabilities.ts';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
-import { isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
+import { INFERENCE_HOOK, isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
 import type { Token } from './tokens.ts';
 
 /** One finding for every file and line that `look` reports. */
@@ -55,6 +55,8 @@ const arrows: Rule = {
           line,
           `${from} may not import ${to}: communicate through a contract, or move the code to where both may import it`,
         );
+      } else if (from === INFERENCE_HOOK.from && to === INFERENCE_HOOK.to && file.path !== INFERENCE_HOOK.file) {
+        report(line, `imports ${to} directly: import ${INFERENCE_HOOK.file} instead`);
       }
     }
   }),
@@ -102,7 +104,7 @@ const doors: Rule = {
     };
     return perFile((file, report) => {
       const from = moduleOf(file.path);
-      if (from === null || from === PUBLIC_API || !file.isCode) return;
+      if (from === null || PUBLIC_API.includes(from) || !file.isCode) return;
       for (const { specifier, line, names } of file.imports) {
         if (!specifier.startsWith('.')) continue;
         const target = resolveImport(file.path, specifier);
@@ -513,7 +515,7 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
   { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
   { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
-  { module: 'node:worker_threads', owner: /^(runtime|features)\/|^(platform|operations)$/ },
+  { module: 'node:worker_threads', owner: /^(runtime|features|compat)\/|^(platform|operations)$/ },
 ];
 
 const owners: Rule = {

@@ -152,3 +152,17 @@ const DISK_FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'full', 'di
 function isDiskFull(cause: unknown): boolean {
   return DISK_FULL.has((cause as { readonly code?: unknown } | null | undefined)?.code);
 }
+
+/**
+ * Throw this from a handler to make the message a dead letter immediately. Any other error is retried.
+ *
+ * @example
+ * if (order.quantity === 0) throw new NonRetryableError('the order is empty');
+ */
+export class NonRetryableError extends SkeinError {
+  override readonly name: string = 'NonRetryableError';
+
+  constructor(message = '', options: ErrorOptions = {}) {
+    super('non-retryable', message, options);
+  }
+}

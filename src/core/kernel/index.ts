@@ -30,6 +30,7 @@ export {
   MessageFailedError,
   errorMessage,
   NonDeterminismError,
+  NonRetryableError,
   OverloadedError,
   PayloadTooLargeError,
   SkeinError,
@@ -58,3 +59,4 @@ export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
 export type { isJson } from './is-json.ts';
 export type { estimateFlag, formatSpending } from './cost-estimate.ts';
+export type { shortenNote } from './shorten-note.ts';

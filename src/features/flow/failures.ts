@@ -3,7 +3,15 @@
  * which the step log stores them.
  */
 import { types } from 'node:util';
-import { CancelledError, type Json, MessageFailedError, errorMessage, setField, SkeinError } from '../../core/kernel/index.ts';
+import {
+  CancelledError,
+  type Json,
+  MessageFailedError,
+  errorMessage,
+  NonRetryableError,
+  setField,
+  SkeinError,
+} from '../../core/kernel/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { retryAfterMs } from '../../runtime/embedded/retry-after.ts';
 import type { StoredError } from './core/index.ts';
@@ -16,19 +24,7 @@ const RETRY_AFTER_MS_MAX = 1e13;
 /** Matched by code instead of class, because an agent's module may have loaded another copy of this package. */
 const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missing', 'blob-damaged', 'payload-too-large']);
 
-/**
- * Throw this from a handler to make the message a dead letter immediately. Any other error is retried.
- *
- * @example
- * if (order.quantity === 0) throw new NonRetryableError('the order is empty');
- */
-export class NonRetryableError extends SkeinError {
-  override readonly name: string = 'NonRetryableError';
-
-  constructor(message = '', options: ErrorOptions = {}) {
-    super('non-retryable', message, options);
-  }
-}
+export { NonRetryableError };
 
 /** @deprecated Use `NonRetryableError`. */
 export class GiveUp extends NonRetryableError {

@@ -130,7 +130,9 @@ export {
   DECISION,
   type DecisionOptions,
   executions,
-  operationsAhead, type adapters} from './run-log.ts';
+  operationsAhead,
+  type adapters,
+} from './run-log.ts';
 export { currentBranch } from './call-sites.ts';
 export { findRethrown } from './caught-failures.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
@@ -200,7 +202,6 @@ export {
   messageRole,
   type RecalledMemories,
   formatDay,
-  shortenNote,
 } from './model-messages.ts';
 export { userMemoryHooks } from './user-memory-hooks.ts';
 export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
@@ -233,5 +234,5 @@ export {
   type ThreadMessage,
 } from './thread-queries.ts';
 export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
-export type { withWork, deriveWorkId, WORK_KEY_PREFIX} from './work-ids.ts';
+export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './work-ids.ts';
 export type { Execution } from './execution.ts';

@@ -1,7 +1,7 @@
 /** The messages of a model call in one form for display, from the prompts and responses of the AI SDK and the OpenAI Agents SDK. */
 import { sha256Hex } from '../../core/kernel/index.ts';
+import { shortenNote } from '../../core/kernel/shorten-note.ts';
 
-const NOTE_CHARS_MAX = 1000;
 const DATE_MS_MAX = 8.64e15;
 
 export type ModelPart =
@@ -77,10 +77,6 @@ export function memoryLine(text: string, dates?: { readonly at: number; readonly
   const noted = formatDay(dates.at);
   const since = formatDay(dates.validFrom ?? dates.at);
   return since === noted ? `${line} (${noted})` : `${line} (${noted}, true since ${since})`;
-}
-
-export function shortenNote(text: string): string {
-  return text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text;
 }
 
 /** The date in UTC, as YYYY-MM-DD. */

@@ -13,4 +13,3 @@ export type { CompactionContext, CompactionRule } from './chat/compaction.ts';
 export type { ChatMessage } from './chat/message.ts';
 export type { ChatAgent, ChatLimits, PerTurn } from './chat/turns.ts';
 export type { ChatMemoryOptions } from './chat/memory.ts';
-export { extractFacts } from './ai-sdk/extract-facts.ts';

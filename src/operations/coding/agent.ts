@@ -36,7 +36,7 @@ export interface CodingAgent extends Agent {
 const LONG_RETRY: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
 const CRASHES_MAX = 20;
 
-/** Implements the public `codingAgent`, which `src/coding-agents.ts` documents. */
+/** Implements the public `codingAgent`, which `src/entry/coding-agents.ts` documents. */
 export function codingAgent(name: string, options: CodingAgentOptions): CodingAgent {
   checkArgument('codingAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]{0,63}$/, 'lower-case letters, digits and hyphens'));
   checkOptions<CodingAgentOptions>(`coding agent ${name}`, options, RULES);

@@ -94,7 +94,7 @@ const RULES = {
   settings: is.anything,
 };
 
-/** Implements the public `watchFleet`, which `src/coding-agents.ts` documents. */
+/** Implements the public `watchFleet`, which `src/entry/coding-agents.ts` documents. */
 export function watchFleet(options: WatchOptions): FleetDefinition {
   checkOptions<WatchOptions>('watchFleet', options, RULES);
   const { name = 'watch', tickets, forge, people, merge = false, comments = 'addressed', onStatus, onWarning, ...rest } = options;

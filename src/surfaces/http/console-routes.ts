@@ -3,7 +3,7 @@
  * newline-delimited JSON. `POST /act` runs a command that stops or repairs work, such as `halt`, `freeze` or `heal`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { callMesh, type MeshCommandReply } from '../../features/mesh/index.ts';
+import { callMesh, type MeshCommandReply } from '../../compat/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import { haltScope, haltTarget, orderHalt, withDeployment } from '../../operations/index.ts';
 import { findProjectRoot, type Outcome, ProblemError } from '../../platform/index.ts';

@@ -2,7 +2,7 @@
  * Draws the map of a mesh, one cell per agent, as base64 PNG images. There is one for the light theme and one for the dark,
  * because an image cannot use CSS variables.
  */
-import type { Moment } from '../../features/mesh/index.ts';
+import type { Moment } from '../../compat/mesh/index.ts';
 import { cellMap, type SectorBox } from '../console/page/cells.ts';
 import { indexedPng } from './png.ts';
 import { palette } from '../console/theme.ts';

@@ -19,7 +19,7 @@ import {
   type MeshReport,
   type Moment,
   type OperationPicture,
-} from '../../features/mesh/index.ts';
+} from '../../compat/mesh/index.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';

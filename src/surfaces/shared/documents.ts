@@ -1,5 +1,5 @@
 /** The JSON documents of operations, which the CLI prints and MCP tools return. */
-import type { MeshCommandReply } from '../../features/mesh/index.ts';
+import type { MeshCommandReply } from '../../compat/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
 import type { Learned } from '../../operations/memory/learn.ts';

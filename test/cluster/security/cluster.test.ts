@@ -5,7 +5,7 @@ import { checkCluster } from '../../../src/features/fleet/cluster/checks.ts';
 import { writeNode } from '../../../src/features/fleet/cluster/roster.ts';
 import { rotateKeys } from '../../../src/features/fleet/cluster/security/keyring.ts';
 import { createToken, listMembers, revokeNode, unlockFleet } from '../../../src/features/fleet/cluster/security/members.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { connectNats } from '../../../src/runtime/nats/client.ts';
 import { NatsRequests } from '../../../src/runtime/nats/requests.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';

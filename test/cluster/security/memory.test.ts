@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encryptStoredRows } from '../../../src/features/fleet/cluster/security/encrypt-stored.ts';
 import { enableEncryption, rotateKeys } from '../../../src/features/fleet/cluster/security/keyring.ts';
 import { listMemories } from '../../../src/features/memory/list-memories.ts';
-import { agent, fleet } from '../../../src/fleet.ts';
+import { agent, fleet } from '../../../src/entry/fleet.ts';
 import { cli, filesWith, shop, SOURCE, Tell, visit, withJournalText } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';

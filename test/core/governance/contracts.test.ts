@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openHost, policyFiles, policyState } from '../../../src/index.ts';
+import { openHost, policyFiles, policyState } from '../../../src/entry/index.ts';
 import { catalogue, RELEASED_VERSIONS, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';

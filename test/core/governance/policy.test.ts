@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
-import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../../src/index.ts';
+import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../../src/entry/index.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
 import { catalogue } from '../../../src/core/contracts/index.ts';

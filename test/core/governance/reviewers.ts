@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { activatePolicy, type ActivationReport, loadPolicy, type Outcome, policyFiles } from '../../../src/index.ts';
+import { activatePolicy, type ActivationReport, loadPolicy, type Outcome, policyFiles } from '../../../src/entry/index.ts';
 
 export interface TestReviewer {
   readonly name: string;

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { compareWithEngine, loadPolicy } from '../../../src/index.ts';
+import { compareWithEngine, loadPolicy } from '../../../src/entry/index.ts';
 import { createGate, makePolicySet } from '../../../src/core/governance/index.ts';
 import { temporary } from '../../features/run/repositories.ts';
 

@@ -11,7 +11,7 @@ import type { Commit } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/index.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
-import type { Fleet } from '../../../src/index.ts';
+import type { Fleet } from '../../../src/entry/index.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { kellySizer, linUcb, rankOffers, thompson, utility } from '../../../src/features/decide/core/index.ts';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { linUcbPlayer, thompsonPlayer } from './players.ts';
 import { bestMean, epsilonGreedy, range, regret } from './problems.ts';

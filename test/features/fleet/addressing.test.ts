@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, connectFleet, fleet } from '../../../src/fleet.ts';
-import { simulateFleet } from '../../../src/testing.ts';
+import { agent, connectFleet, fleet } from '../../../src/entry/fleet.ts';
+import { simulateFleet } from '../../../src/entry/testing.ts';
 import { scaled } from '../../seeds.ts';
 import { addressingTests, Ask, Job, priorityTest } from './addressing.ts';
 import { opened } from './running-fleets.ts';

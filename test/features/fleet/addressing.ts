@@ -1,7 +1,7 @@
 // Chosen ids, status, streams, callbacks, approvals and flow control, for any way to open a fleet.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 
 const fields = Type.Object({
   key: Type.Optional(Type.String()),

@@ -1,6 +1,6 @@
 // Sending while the fleet is down, for any place of a fleet.
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { Backlog } from '../../../src/features/fleet/backlog/table.ts';
 import { ClosedError } from '../../../src/core/kernel/index.ts';
 import { FleetConnection } from '../../../src/features/fleet/client/connection.ts';

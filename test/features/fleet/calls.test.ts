@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { fleet } from '../../../src/features/fleet/index.ts';
 import { offer, readShards } from '../../../src/features/shards/index.ts';
-import { agent, defineContract, NonRetryableError, openShard, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, openShard, Type } from '../../../src/entry/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ items: Type.Integer() }), { result: Type.Number() });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { connectFleet, fleet } from '../../../src/features/fleet/index.ts';
-import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import {
   CancelledError,
   ClosedError,

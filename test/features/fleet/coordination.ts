@@ -1,5 +1,5 @@
 /** A fleet whose handler combines `ctx.map`, `ctx.race`, signals to other messages, and started messages. */
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 
 const keyed = (name) => defineContract(name, Type.Object({ key: Type.String() }), { orderingKey: 'key', result: Type.Any() });
 export const [Batch, Part] = [keyed('batch'), keyed('part')];

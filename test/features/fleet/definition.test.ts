@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { describeFleetApi, fleet } from '../../../src/features/fleet/index.ts';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 
 const text = Type.Object({ text: Type.String() });
 const [Ticket, Draft, Reply] = ['ticket', 'draft', 'reply'].map((name) => defineContract(`desk.event.${name}.v1`, text));

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { zstdDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { decompressRow } from '../../../src/runtime/postgres/journal-compression.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { runCli } from './places.ts';

@@ -4,7 +4,7 @@ import { AgentCircuit } from '../../../src/features/flow/core/breaker.ts';
 import { Budgets } from '../../../src/features/flow/core/budgets.ts';
 import { Recovery } from '../../../src/features/flow/core/recovery.ts';
 import { Waits } from '../../../src/features/flow/core/waits.ts';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { scaled } from '../../seeds.ts';
 

@@ -1,5 +1,14 @@
 import { expect, it } from 'vitest';
-import { agent, connectFleet, defineContract, defineFlag, fleet, fuzzAgent, simulateFleet, Type } from '../../../src/index.ts';
+import {
+  agent,
+  connectFleet,
+  defineContract,
+  defineFlag,
+  fleet,
+  fuzzAgent,
+  simulateFleet,
+  Type,
+} from '../../../src/entry/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const Ask = defineContract('ask', Type.Object({ key: Type.String() }), { orderingKey: 'key' });

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Cleanups } from '../../../src/features/fleet/mesh/cleanups.ts';
 import { remoteTargets } from '../../../src/features/fleet/mesh/gather-remote.ts';
 import { GatherSession } from '../../../src/features/fleet/mesh/gather-session.ts';
-import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { opened } from './running-fleets.ts';
 

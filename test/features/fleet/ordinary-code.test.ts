@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { until } from './partition/partitions.ts';
 import { embeddedPlace, runCli } from './places.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { openPartitions, until } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
 

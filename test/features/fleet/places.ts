@@ -1,6 +1,6 @@
 // Where a test's fleet lives, with the same methods for a state directory and for a cluster.
 import { join } from 'node:path';
-import { connectFleet } from '../../../src/fleet.ts';
+import { connectFleet } from '../../../src/entry/fleet.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { newHome, opened, up } from './running-fleets.ts';

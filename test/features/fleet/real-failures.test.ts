@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { openPartitions, until } from './partition/partitions.ts';
 import { documentOf, jsonLines, newHome, opened, up } from './running-fleets.ts';

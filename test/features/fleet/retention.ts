@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { userHash } from '../../../src/core/protocol/user-key.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { cli, expectVerified } from './erasure.ts';
 import { newHome } from './running-fleets.ts';
 

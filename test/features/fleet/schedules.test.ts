@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClockReport, fleet } from '../../../src/features/fleet/index.ts';
 import { Timetable } from '../../../src/features/fleet/schedules/schedules.ts';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const Tick = defineContract('clock.event.tick.v1', Type.Object({ at: Type.Integer() }));

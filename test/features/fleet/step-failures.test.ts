@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, GiveUp, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, GiveUp, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const Job = defineContract('job', Type.Object({ key: Type.String() }), { orderingKey: 'key' });

@@ -1,7 +1,7 @@
 // How often a payload is stored, and that everything still reads it whole, for any place of a fleet.
 import { randomBytes } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { checkMessageProof } from '../../../src/features/fleet/inspect/proof-check.ts';
 import { summarizeFacts } from '../../../src/surfaces/cli/commands/proof-summary.ts';
 import { cli, expectVerified } from './erasure.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import support from '../../../examples/support-desk/fleet.ts';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { scaled } from '../../seeds.ts';
 
 const Job = defineContract('job', Type.Object({ n: Type.Integer() }));

@@ -1,5 +1,5 @@
 /** The fleet of the model test of end users: one agent for each feature that a user's messages can reach. */
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 const YEAR_MS = 365 * 86_400_000;
 /** How many messages of one user the budget and the rate limit each admit. */

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { createClient } from '../../../src/client.ts';
+import { createClient } from '../../../src/entry/client.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { startApi } from '../../surfaces/http/fixture.ts';
 import { newHome } from './running-fleets.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { runCli } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';

@@ -1,6 +1,6 @@
 /** Keys, ids, signals and state per end user, for any kind of fleet. */
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 
 const fields = Type.Object({ from: Type.Optional(Type.String()), text: Type.Optional(Type.String()) });
 const contract = (name, terms = {}) => defineContract(name, fields, { user: 'from', result: Type.Any(), ...terms });

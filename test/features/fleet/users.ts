@@ -1,6 +1,6 @@
 // End users, for any place of a fleet.
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { userHash } from '../../../src/core/protocol/index.ts';
 import { linkScope } from '../../../src/features/memory/core/index.ts';
 

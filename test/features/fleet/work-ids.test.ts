@@ -1,7 +1,7 @@
 import { cpSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, joinMesh, Type } from '../../../src/index.ts';
-import { shard } from '../../../src/shards.ts';
+import { agent, defineContract, fleet, joinMesh, Type } from '../../../src/entry/index.ts';
+import { shard } from '../../../src/entry/shards.ts';
 import { newHome, opened } from './running-fleets.ts';
 import { KEYS_PER_ORDER, placeOrders, workShop } from './work-shop.ts';
 

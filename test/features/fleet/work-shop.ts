@@ -1,7 +1,7 @@
 /** A fleet in which an order causes a step in every possible way. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
-import { shard } from '../../../src/shards.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
+import { shard } from '../../../src/entry/shards.ts';
 
 const Data = Type.Object({ what: Type.String(), at: Type.Optional(Type.Number()), who: Type.Optional(Type.String()) });
 export const Order = defineContract('order', Data, { stableKeys: true, user: 'who' });

@@ -1,7 +1,7 @@
 /** Calls between agents, results, cancellation, backpressure and the end of a flow, on a real host. */
 import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
-import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const data = Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() });

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { type Flow, openFleet, openFlow } from '../../../src/index.ts';
+import { type Flow, openFleet, openFlow } from '../../../src/entry/index.ts';
 import { flow as contracts } from '../../../src/core/contracts/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';

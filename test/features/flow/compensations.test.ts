@@ -1,7 +1,7 @@
 /** Compensations on a real host, under a halt. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { flowHome, suspended } from './fixture.ts';

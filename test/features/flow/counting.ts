@@ -1,5 +1,5 @@
 /** Agents as a program keeps them in a module of their own, so that `skein flow replay` finds them. */
-import { agent, type Contract, defineContract, Type } from '../../../src/index.ts';
+import { agent, type Contract, defineContract, Type } from '../../../src/entry/index.ts';
 
 const Data = Type.Object({ item: Type.String(), n: Type.Integer() }, { additionalProperties: false });
 type Data = { readonly item: string; readonly n: number };

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
-import { agent, defineContract, type Flow, type FlowOptions, openFlow, Type } from '../../../src/index.ts';
+import { agent, defineContract, type Flow, type FlowOptions, openFlow, Type } from '../../../src/entry/index.ts';
 import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 
 const In = defineContract('in', Type.Unknown());

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { flowHome } from './fixture.ts';
 

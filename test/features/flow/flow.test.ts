@@ -16,7 +16,7 @@ import {
   openFlow,
   replayFlow,
   Type,
-} from '../../../src/index.ts';
+} from '../../../src/entry/index.ts';
 import { decideEdition } from '../../../src/features/flow/inspect.ts';
 
 const closed = { additionalProperties: false } as const;

@@ -1,5 +1,5 @@
 /** Agents with faults that only some messages show. */
-import { agent, type Contract, defineContract, GiveUp, Type } from '../../../src/index.ts';
+import { agent, type Contract, defineContract, GiveUp, Type } from '../../../src/entry/index.ts';
 
 const Data = Type.Object(
   { item: Type.String(), n: Type.Integer({ minimum: 0, maximum: 1000 }), note: Type.Optional(Type.String()) },

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { replay } from '../../../src/core/host/index.ts';
 import { handlerRequests } from '../../../src/core/ports/index.ts';
 import { describeFlow } from '../../../src/features/flow/description.ts';
-import { agent, defineContract, openFlow, Type } from '../../../src/index.ts';
+import { agent, defineContract, openFlow, Type } from '../../../src/entry/index.ts';
 import { journalRows, readJournal, readEntries } from '../../../src/runtime/embedded/index.ts';
 import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history.ts';
 

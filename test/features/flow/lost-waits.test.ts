@@ -1,7 +1,7 @@
 /** Waits for a signal that have lost a race, however they entered it. */
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Scheduler } from '../../../src/features/fleet/testing/scheduler.ts';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const DAY = 86_400_000;

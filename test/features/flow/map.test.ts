@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { PromptLog } from '../../../src/features/llm/prompt-log.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const DAY = 86_400_000;

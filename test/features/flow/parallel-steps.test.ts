@@ -1,7 +1,7 @@
 /** Parallel code whose I/O outside steps ends in another order when the handler runs again. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const Job = defineContract('test.intent.job.v1', Type.Object({}));

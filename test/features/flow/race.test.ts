@@ -1,7 +1,7 @@
 /** `ctx.race`: the winner is stored, and the losers end. */
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 
 const DAY = 86_400_000;
 const Job = defineContract('job', Type.Object({}));

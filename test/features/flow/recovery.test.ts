@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { agent, defineContract, openHost, type Actor, Type } from '../../../src/index.ts';
+import { agent, defineContract, openHost, type Actor, Type } from '../../../src/entry/index.ts';
 import { flowHome } from './fixture.ts';
 
 const data = Type.Object({ key: Type.String(), n: Type.Integer() });

@@ -4,7 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { hashData, matchesHash } from '../../../src/features/flow/data-hash.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 import { collectWarnings, lineOf } from './warnings.ts';
 

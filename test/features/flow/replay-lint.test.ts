@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import ts from 'typescript-classic';
 import { describe, expect, it } from 'vitest';
 import { findUnstableUses } from '../../../src/features/flow/handler-scan.ts';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { flowHome } from './fixture.ts';
 import { collectWarnings, lineOf } from './warnings.ts';
 
@@ -109,7 +109,7 @@ describe('opening a flow', () => {
   it('follows a source map, and finds the comment that the compiler removed', { timeout: 60_000 }, async ({ annotate }) => {
     await annotate('starts a process');
     const { home } = flowHome();
-    const skein = fileURLToPath(new URL('../../../src/index.ts', import.meta.url));
+    const skein = fileURLToPath(new URL('../../../src/entry/index.ts', import.meta.url));
     const protocol = fileURLToPath(new URL('../../../src/core/protocol/index.ts', import.meta.url));
     writeFileSync(
       join(home, 'main.ts'),

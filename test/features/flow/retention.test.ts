@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { explainMessage } from '../../../src/operations/ledger/explain-message.ts';
 import { pruneHosts } from '../../../src/operations/ledger/prune.ts';
 import { findLedgerStores, verifyAllLedgers } from '../../../src/operations/ledger/verify-all.ts';
-import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/index.ts';
+import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 
 const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {

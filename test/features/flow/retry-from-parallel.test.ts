@@ -1,6 +1,6 @@
 /** A retry from a step inside `ctx.map` or `ctx.race` repeats only what depends on that step. */
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { embeddedPlace, runCli } from '../fleet/places.ts';
 
 const Job = defineContract('job', Type.Object({}));

@@ -1,6 +1,6 @@
 /** Signals that do not reach their handler: invalid data whose contract the flow does not know yet, and reused keys. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const Job = defineContract('test.intent.job.v1', Type.Object({}));

@@ -1,7 +1,7 @@
 /** Steps, sleeps and signals of handlers on a real host. */
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const Job = defineContract('test.intent.job.v1', Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() }), {

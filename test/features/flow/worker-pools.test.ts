@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 
 const Job = defineContract('job', Type.Object({}));
 const Charge = defineContract('charge', Type.Object({ n: Type.Integer(), token: Type.String() }));

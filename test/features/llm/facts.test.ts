@@ -3,7 +3,7 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { simulateFleet } from 'skein/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SimulatedMemories } from '../../../src/features/fleet/testing/memories.ts';
-import { parseAnswer } from '../../../src/features/llm/ai-sdk/facts-format.ts';
+import { parseAnswer } from '../../../src/shared/llm/facts-format.ts';
 import { isRelevant } from '../../../src/features/run/agents/context/relevant-notes.ts';
 import { filesWith } from '../fleet/erasure.ts';
 import { opened } from '../fleet/running-fleets.ts';

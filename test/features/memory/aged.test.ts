@@ -1,7 +1,7 @@
 import { cpSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { committedRecords } from '../../../src/features/memory/open.ts';
-import { openMemory, sharing } from '../../../src/index.ts';
+import { openMemory, sharing } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { holding, meet } from './meet.ts';
 

@@ -1,6 +1,6 @@
 /** What a program does with the memory of one agent, by the names that it has there. */
 import { expect, it } from 'vitest';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 
 it('an agent learns, experiences, attends, corrects, refines, checks, puts away and takes back', async ({ annotate }) => {

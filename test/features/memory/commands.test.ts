@@ -2,7 +2,7 @@
 import { userInfo } from 'node:os';
 import { describe, expect, it } from 'vitest';
 import { skein } from '../../surfaces/cli/fake.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { holding } from './meet.ts';
 

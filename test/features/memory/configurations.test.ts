@@ -2,7 +2,7 @@
 import { setServers } from 'node:dns';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../../src/index.ts';
+import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { hex } from '../../../src/core/kernel/index.ts';
 import { temporary } from '../run/repositories.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { quantize, toBytes } from '../../../src/features/memory/io/vectors/vector.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 
 const SYNONYMS = { automobile: 'car', physician: 'doctor', puppy: 'dog', beverage: 'tea' };
 

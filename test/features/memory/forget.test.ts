@@ -1,7 +1,7 @@
 /** Erasure and redaction on real stores. Each test looks for the text in the files. */
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { dropScope, forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/index.ts';
+import { dropScope, forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { opened } from '../fleet/running-fleets.ts';
 import { temporary } from '../run/repositories.ts';
 import { syncPair } from './sync-pair.ts';

@@ -1,6 +1,6 @@
 /** Hosts of one state directory that are open at the same time. */
 import { expect, it, onTestFinished } from 'vitest';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';
 import { syncPair } from './sync-pair.ts';

@@ -1,5 +1,5 @@
 /** Learns without end, eight things at a time, and says what is durable. */
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 
 const opened = await openMemory({ home: process.argv[2]!, agent: 'agent:memory/ann' });

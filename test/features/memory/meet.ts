@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Transform } from 'node:stream';
-import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/index.ts';
+import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
 
 /** Every byte that went over a line of this process. */
 export const carried: Buffer[] = [];

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { openMemory, sharing } from '../../../src/index.ts';
+import { openMemory, sharing } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';
 import { inThePast, syncPair } from './sync-pair.ts';

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { dropScope, type Memory, openMemory, sharing } from '../../../src/index.ts';
+import { dropScope, type Memory, openMemory, sharing } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { carried, holding, meet as meetOver } from './meet.ts';

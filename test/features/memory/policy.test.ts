@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 import { temporary } from '../run/repositories.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { rememberRuns, forgetRuns, openMemory } from '../../../src/index.ts';
+import { rememberRuns, forgetRuns, openMemory } from '../../../src/entry/index.ts';
 import { join } from 'node:path';
 import { fleetOf, repository, request, runToEnd, shell } from '../run/repositories.ts';
 

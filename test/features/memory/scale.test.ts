@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryCheckpoint, memoryIdentity } from '../../../src/features/memory/index.ts';
 import { decodeRecords, encodeRecord } from '../../../src/features/memory/storage/encoding.ts';
-import { type Memory, type MemoryPlan, openMemory } from '../../../src/index.ts';
+import { type Memory, type MemoryPlan, openMemory } from '../../../src/entry/index.ts';
 import { canonicalJson } from '../../../src/core/kernel/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { engram } from './recall-index.ts';

@@ -1,7 +1,7 @@
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../../src/index.ts';
+import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { memoryIdentity } from '../../../src/features/memory/keys.ts';
 import { personAgent } from '../../../src/features/memory/names.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, defineContract, fleet, openMemory, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, openMemory, Type } from '../../../src/entry/index.ts';
 import { embeddingsServer, found, newHome, opened } from './embeddings-server.ts';
 import { filesHolding } from './erased-text.ts';
 

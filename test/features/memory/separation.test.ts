@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connectMemory, openMemory } from '../../../src/memory.ts';
+import { connectMemory, openMemory } from '../../../src/entry/memory.ts';
 import { newHome } from '../fleet/running-fleets.ts';
 
 async function open(options = {}) {

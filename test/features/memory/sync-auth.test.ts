@@ -6,7 +6,7 @@ import { trace } from '@opentelemetry/api';
 import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { memoryIdentity } from '../../../src/features/memory/index.ts';
-import { openMemory, readCard, sharing, syncOverStream } from '../../../src/index.ts';
+import { openMemory, readCard, sharing, syncOverStream } from '../../../src/entry/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';
 

@@ -1,6 +1,6 @@
 /** Syncs two memories of this process over a pair of streams. */
 import { duplexPair, Transform } from 'node:stream';
-import { sharing, syncOverStream } from '../../../src/index.ts';
+import { sharing, syncOverStream } from '../../../src/entry/index.ts';
 
 /** `cutAfter`: the connection breaks once the asking side has received this many bytes. */
 export async function syncPair(asks, serves, { hooks = {}, offers = sharing, cutAfter = Infinity } = {}) {

@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
-import { openMemory, sharing, syncOverStream } from '../../../src/index.ts';
+import { openMemory, sharing, syncOverStream } from '../../../src/entry/index.ts';
 import { syncProgressDisplay } from '../../../src/surfaces/cli/memory/sync-progress.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { PendingLearns } from '../../../src/features/fleet/memory/fleet-memory-pending.ts';
 import { FleetMemory } from '../../../src/features/fleet/memory/fleet-memory.ts';
-import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/entry/index.ts';
 import { newHome } from '../fleet/running-fleets.ts';
 import { filesHolding } from './erased-text.ts';
 

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import type { memory } from '../../../src/core/contracts/index.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { countReads, withStore } from './storage-probes.ts';
 

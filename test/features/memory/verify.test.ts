@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { brotliDecompressSync, crc32 } from 'node:zlib';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { shred } from '../../../src/features/memory/keys.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { shop, visit } from '../fleet/erasure.ts';
 import { embeddedPlace, runCli } from '../fleet/places.ts';
 import { temporary } from '../run/repositories.ts';

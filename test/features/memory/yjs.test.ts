@@ -4,7 +4,7 @@ import { hex, seededRandom } from '../../../src/core/kernel/index.ts';
 import type { CustomFold, Value } from '../../../src/features/memory/core/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../fixtures/memory-replica.ts';
 
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { meet } from './meet.ts';
 

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { callMesh, meshIsLive } from '../../../src/features/mesh/index.ts';
-import { type LiveMesh, openMesh, type Told } from '../../../src/index.ts';
+import { callMesh, meshIsLive } from '../../../src/compat/mesh/index.ts';
+import { type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 
 /** Agents listed in `data.slow` wait until the test opens the gate, or their call is aborted. `together` holds the others until all began. */

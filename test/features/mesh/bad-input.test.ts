@@ -2,9 +2,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { MeshWorld, runMesh } from '../../../src/features/mesh/simulation/world.ts';
+import { MeshWorld, runMesh } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
-import { ClockBound } from '../../../src/features/mesh/core/index.ts';
+import { ClockBound } from '../../../src/compat/mesh/core/index.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 3, agentsPerCluster: 10 };
 

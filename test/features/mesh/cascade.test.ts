@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type LiveMesh, openMesh, serveMesh } from '../../../src/index.ts';
+import { type LiveMesh, openMesh, serveMesh } from '../../../src/entry/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 
 /** Each agent says when it was called, and in a pipeline what it was handed. */

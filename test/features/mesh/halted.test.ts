@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type AskOptions, type LiveMesh, openMesh, type Told } from '../../../src/index.ts';
+import { type AskOptions, type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
 import { type HaltAck, HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
 
 /** What each agent does: answers at once, or goes on writing whatever it is told. */

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { Desk, type LiveMesh, openMesh, programsFor, type Where } from '../../../src/index.ts';
+import { Desk, type LiveMesh, openMesh, programsFor, type Where } from '../../../src/entry/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'skein-mesh-'));

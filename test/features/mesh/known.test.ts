@@ -3,7 +3,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Desk, type LiveMesh, openMesh } from '../../../src/index.ts';
+import { Desk, type LiveMesh, openMesh } from '../../../src/entry/index.ts';
 
 /** Some are slow with one of the texts, for as long as it takes. */
 const PROGRAM = `import { appendFileSync, existsSync } from 'node:fs';

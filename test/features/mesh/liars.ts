@@ -1,6 +1,6 @@
 /** A mesh on virtual time that is asked one question after another, each to a hundred of its agents as `skein ask` does, while some lie. */
-import { type MeshWorld, runMesh } from '../../../src/features/mesh/simulation/world.ts';
-import type { Incident, Shape, Topology } from '../../../src/features/mesh/core/index.ts';
+import { type MeshWorld, runMesh } from '../../../src/compat/mesh/simulation/world.ts';
+import type { Incident, Shape, Topology } from '../../../src/compat/mesh/core/index.ts';
 
 const SAMPLE = 100;
 

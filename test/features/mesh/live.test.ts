@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { Desk, type MeshReport, openMesh, restoreBackup } from '../../../src/index.ts';
+import { Desk, type MeshReport, openMesh, restoreBackup } from '../../../src/entry/index.ts';
 import { meshPage } from '../../../src/surfaces/report/index.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-live-'));

@@ -3,7 +3,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openMesh } from '../../../src/index.ts';
+import { openMesh } from '../../../src/entry/index.ts';
 
 const MODULE = `import { appendFileSync } from 'node:fs';
 const log = (step, { agent, text, at, replay }) =>

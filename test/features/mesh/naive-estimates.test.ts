@@ -18,10 +18,10 @@ import {
   BASELINE_SERVICE_MS,
   Topology,
   trinaryQuorum,
-} from '../../../src/features/mesh/core/index.ts';
+} from '../../../src/compat/mesh/core/index.ts';
 import { CircuitBreaker } from '../../../src/core/structures/index.ts';
-import { PlannerRounds as Fleet, TAU } from '../../../src/features/mesh/simulation/planner.ts';
-import { LatencyModel, LATENCY_MODEL } from '../../../src/features/mesh/simulation/latency-model.ts';
+import { PlannerRounds as Fleet, TAU } from '../../../src/compat/mesh/simulation/planner.ts';
+import { LatencyModel, LATENCY_MODEL } from '../../../src/compat/mesh/simulation/latency-model.ts';
 
 /** The naive formulas. */
 const seed = {

@@ -1,7 +1,7 @@
 /** Whole operations of a small mesh on virtual time: real rooms on simulated hosts, agents that behave as the model says. */
 import { expect, test } from 'vitest';
-import { RootCost } from '../../../src/features/mesh/root-cost.ts';
-import { countOnTime, type MeshFaultHooks, type MeshWorldOptions, runMesh } from '../../../src/features/mesh/simulation/world.ts';
+import { RootCost } from '../../../src/compat/mesh/root-cost.ts';
+import { countOnTime, type MeshFaultHooks, type MeshWorldOptions, runMesh } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
 import { around, saying } from './planted.ts';
 

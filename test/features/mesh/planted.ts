@@ -1,5 +1,5 @@
 /** Bugs that are only ever here: what is wrong, which checker sees it, and the first seed of a storm that shows it. */
-import type { MeshFaultHooks } from '../../../src/features/mesh/simulation/world.ts';
+import type { MeshFaultHooks } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
 import type { Draft, Effects, Actor } from '../../../src/core/ports/index.ts';
 

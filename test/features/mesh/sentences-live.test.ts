@@ -1,6 +1,6 @@
 /** Sentences to a running mesh, with the grammar and with a model on loopback. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Desk, openMesh } from '../../../src/index.ts';
+import { Desk, openMesh } from '../../../src/entry/index.ts';
 import { meshFrame } from '../../../src/surfaces/cli/mesh/view.ts';
 import { meshPage } from '../../../src/surfaces/report/mesh-page.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';

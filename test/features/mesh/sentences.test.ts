@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isChange } from '../../../src/features/mesh/natural-language/calls.ts';
 import { nearestCommands, parseSentence } from '../../../src/features/mesh/natural-language/grammar.ts';
-import { listTargets } from '../../../src/features/mesh/natural-language/references.ts';
+import { listTargets } from '../../../src/compat/mesh/natural-language/references.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { NO, REFUSED, UNDERSTOOD, YES } from './sentences-table.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulateMesh } from '../../../src/features/mesh/index.ts';
+import { simulateMesh } from '../../../src/compat/mesh/index.ts';
 
 const run = (options) =>
   simulateMesh({ agents: 600, seed: '1', warmUp: 2, operations: 2, protocol: false, onProgress: () => {}, ...options });

@@ -18,9 +18,9 @@
  *   set context <agent> <hex> | step clock <place> <ms>
  *   status | sector <n> | incidents | escalated | conflicts    what the orchestrator's host knows; with `at <place>` another one
  */
-import { MeshWorld } from '../../../src/features/mesh/simulation/world.ts';
+import { MeshWorld } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
-import type { ConflictPage, Incident, MeshStatus, SectorStatus } from '../../../src/features/mesh/core/index.ts';
+import type { ConflictPage, Incident, MeshStatus, SectorStatus } from '../../../src/compat/mesh/core/index.ts';
 import { NO_FAULTS, Simulation, withoutAmbient } from '../../../src/runtime/simulation/index.ts';
 
 export function tell(story: string): { readonly text: string; readonly violations: readonly string[] } {

@@ -2,10 +2,10 @@
  * A small mesh in a storm that its seed draws: messages lost, doubled, overtaken and late, hosts that die, links that are cut, clocks that are off.
  * Operations go on all the time, and agents tell of conflicts; at the end the books are held against what was said.
  */
-import { countOnTime, runMesh, type MeshFaultHooks } from '../../../src/features/mesh/simulation/world.ts';
+import { countOnTime, runMesh, type MeshFaultHooks } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import type { ConflictPage } from '../../../src/features/mesh/core/index.ts';
+import type { ConflictPage } from '../../../src/compat/mesh/core/index.ts';
 
 const STORM_MS = 40_000;
 const QUIET_MS = 30_000;

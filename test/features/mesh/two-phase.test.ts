@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { type LiveMesh, openMesh, type Told } from '../../../src/index.ts';
+import { type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
 
 const MODULE = `import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as after } from 'node:timers/promises';

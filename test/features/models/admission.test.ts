@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { type ModelServers, type ModelsOptions, openModels } from '../../../src/index.ts';
+import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
 import { typedHere } from '../run/process.ts';
 
 /** Answers `pages`, and holds chat requests until the test ends them. It has no tokenizer. */

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
-import type { ModelServer, ModelServers } from '../../../src/index.ts';
+import type { ModelServer, ModelServers } from '../../../src/entry/index.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { modelsLine } from '../../../src/surfaces/cli/commands/models.ts';
 import { typedHere } from '../run/process.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type RequestListener, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type ModelServers, type ModelsOptions, openModels } from '../../../src/index.ts';
+import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, says, type Script } from '../run/model-agent/endpoint.ts';
 
 const closing: (() => Promise<void>)[] = [];

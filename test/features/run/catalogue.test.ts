@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/index.ts';
+import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/entry/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { fleetOf, git, oneCache, repository, request, runToEnd, shell, temporary } from './repositories.ts';

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { openRuns } from '../../../src/runs.ts';
+import { openRuns } from '../../../src/entry/runs.ts';
 import { commit, project } from './moving-main.ts';
 import { skein } from './process.ts';
 import { git, request } from './repositories.ts';

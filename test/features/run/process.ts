@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { openFleet } from '../../../src/index.ts';
+import { openFleet } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Fleet, RunView } from '../../../src/index.ts';
+import type { Fleet, RunView } from '../../../src/entry/index.ts';
 import { CALCULATOR, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const TASKS = `

@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { LiveRun, RunRequest } from '../../../src/index.ts';
+import type { LiveRun, RunRequest } from '../../../src/entry/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { until } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';

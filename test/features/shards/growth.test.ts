@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type WorkHandler } from '../../../src/index.ts';
+import { openShard, type WorkHandler } from '../../../src/entry/index.ts';
 
 let home = '';
 beforeEach(() => {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../../src/index.ts';
+import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../../src/entry/index.ts';
 import { changeStored } from '../../../src/platform/host-commands.ts';
 
 const TIMING = { beatMs: 50, leaseMs: 1500, offerMs: 100, drainMs: 1500 };

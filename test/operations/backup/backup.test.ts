@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../../src/platform/commit-once.ts';
-import { backUp, type BackupReport, restore, type RestoreReport } from '../../../src/index.ts';
+import { backUp, type BackupReport, restore, type RestoreReport } from '../../../src/entry/index.ts';
 import { ArchiveWriter } from '../../../src/operations/backup/io/index.ts';
 import { readStore, SegmentKeys, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../../src/runtime/embedded/process-identity.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
-import { agent, defineContract, openFleet, openFlow, Type } from '../../../src/index.ts';
+import { agent, defineContract, openFleet, openFlow, Type } from '../../../src/entry/index.ts';
 
 const Note = defineContract('desk.event.note.v1', Type.Object({}));
 const common = { passphrase: null, onStep() {} };

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { openRuns } from '../../../src/index.ts';
+import { openRuns } from '../../../src/entry/index.ts';
 import { Deployments } from '../../../src/operations/index.ts';
 import { readSpending } from '../../../src/operations/spending.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';

@@ -14,7 +14,7 @@ import {
   openMemory,
   type Outcome,
   type RunView,
-} from '../../../src/index.ts';
+} from '../../../src/entry/index.ts';
 import { viewFromRecords } from '../../../src/features/run/projection.ts';
 import { ledgerDiscrepancies, verifyRun } from '../../../src/features/run/history/verify-records.ts';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';

@@ -4,7 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { HtmlRenderer, Parser } from 'commonmark';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { buildPostmortem, GROUPED_ROWS_MAX } from '../../../src/operations/ledger/postmortem/build.ts';
-import { agent, defineContract, fleet, NonRetryableError, openFleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, openFleet, Type } from '../../../src/entry/index.ts';
 import { encodeLedgerHeader } from '../../../src/core/protocol/ledger.ts';
 import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
 import { documentOf } from '../../features/fleet/running-fleets.ts';

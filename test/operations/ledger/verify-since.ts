@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { cli } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import type { Fleet, RunView } from '../../../src/index.ts';
+import type { Fleet, RunView } from '../../../src/entry/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';

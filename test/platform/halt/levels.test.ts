@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFil
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, openFlow, openMesh, openShard, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, openFlow, openMesh, openShard, Type } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';

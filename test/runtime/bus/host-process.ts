@@ -3,7 +3,7 @@
  * parent what to give away; says what it holds. Arguments: what it is called, the home, the address of a server.
  */
 import { join } from 'node:path';
-import { openHost } from '../../../src/index.ts';
+import { openHost } from '../../../src/entry/index.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { KeyChain, succeedKey } from '../../../src/core/protocol/index.ts';

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { hostAddress } from '../../../src/index.ts';
+import { hostAddress } from '../../../src/entry/index.ts';
 import type { Order, Report } from './host-process.ts';
 import { REALM } from './terms.ts';
 

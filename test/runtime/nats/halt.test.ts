@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { openHost } from '../../../src/index.ts';
+import { openHost } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasNats, NatsServer } from './server.ts';

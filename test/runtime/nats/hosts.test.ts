@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type Shard, type ShardPlan } from '../../../src/index.ts';
+import { openShard, type Shard, type ShardPlan } from '../../../src/entry/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
 import { movesConformance } from '../../core/ports/moves.ts';
 import { judged, runClient } from '../coordination-store/history.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openFlowWith } from '../../../src/features/flow/open.ts';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { recordsConformance } from '../../core/ports/records.ts';
 import { storeConformance } from '../../core/ports/store.ts';

@@ -12,7 +12,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { agent, defineContract, fleet, openHost, type Actor, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, openHost, type Actor, Type } from '../../../src/entry/index.ts';
 import { queryStore, readEntries, readJournal, readStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
 
 const Add = defineContract('tally.intent.add.v1', Type.Object({ amount: Type.Integer() }, { additionalProperties: false }));

@@ -8,7 +8,7 @@ import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { identityOf, type KeptRecords } from '../../../src/index.ts';
+import { identityOf, type KeptRecords } from '../../../src/entry/index.ts';
 import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
 

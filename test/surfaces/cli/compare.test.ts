@@ -1,6 +1,6 @@
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
-import type { RunReading, RunView } from '../../../src/index.ts';
+import type { RunReading, RunView } from '../../../src/entry/index.ts';
 import { Comparison } from '../../../src/surfaces/shared/schema.ts';
 import { attempt, fleetOf, skein, spec, task, T0, view } from './fake.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Check } from 'typebox/value';
 import { expect, test } from 'vitest';
-import { EXTRAS, openFleet } from '../../../src/index.ts';
+import { EXTRAS, openFleet } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';

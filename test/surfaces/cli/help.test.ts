@@ -1,7 +1,7 @@
 /** The command table against the flag parser, the implementations and the manual. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
+import { MESH_STRATEGIES } from '../../../src/compat/mesh/index.ts';
 import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { resolveSettings } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags, SCHEMAS } from '../../../src/surfaces/shared/index.ts';

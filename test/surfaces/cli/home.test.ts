@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { agent, defineContract, NonRetryableError, openFlow, openHost, openMemory, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, openFlow, openHost, openMemory, Type } from '../../../src/entry/index.ts';
 import { askHost } from '../../../src/platform/host-commands.ts';
 import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { Check } from 'typebox/value';
-import { openFleet } from '../../../src/index.ts';
+import { openFleet } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { typedHere } from '../../features/run/process.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { RunView } from '../../../src/index.ts';
+import type { RunView } from '../../../src/entry/index.ts';
 import { keepTranscript, lastEvents, takeTranscript } from '../../../src/features/run/history/transcripts.ts';
 import type { work } from '../../../src/core/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../../src/features/run/agents/io/transcript/events.ts';

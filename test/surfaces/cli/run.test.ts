@@ -1,7 +1,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Check } from 'typebox/value';
-import type { HaltRow } from '../../../src/index.ts';
+import type { HaltRow } from '../../../src/entry/index.ts';
 import { newsBetween, newsLines } from '../../../src/surfaces/cli/run/progress.ts';
 import { displayWidth } from '../../../src/surfaces/shared/terminal.ts';
 import { PlanDocument, ProblemDocument, RunEvent, RunSummary } from '../../../src/surfaces/shared/index.ts';

@@ -1,7 +1,7 @@
 /** The console in a real browser, before a real mesh. */
 import { request as send } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type LiveMesh, openMesh } from '../../../src/index.ts';
+import { type LiveMesh, openMesh } from '../../../src/entry/index.ts';
 import { repository } from '../../features/run/repositories.ts';
 import { type Api, startApi } from '../http/fixture.ts';
 import { shop } from '../http/shop.ts';

@@ -1,7 +1,7 @@
 // The inbox in a real browser, before live fleets and a live memory. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import supportDesk from '../../../examples/support-desk/fleet.ts';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { disputedMemory, holdToHalt, itemsOf, MARKUP, Order, till } from '../http/inbox-fixture.ts';

@@ -1,6 +1,6 @@
 // A fleet's mesh and its people in a real browser. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Ask, Broadcast, joinMesh } from '../../../src/index.ts';
+import { Ask, Broadcast, joinMesh } from '../../../src/entry/index.ts';
 import { SAFE, Switch } from '../../features/fleet/mesh/meshes.ts';
 import { office, Price, Vote } from '../../features/fleet/mesh/people.ts';
 import { LONG_LEASE, remote } from '../../features/fleet/mesh/remote-members.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { modelServer, shop } from '../../features/llm/model-server.ts';
 import { SDKS } from '../../features/llm/sdks.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LocalForge } from '../../../examples/watch/local-forge.ts';
 import { transcriptPath } from '../../../src/features/run/agents/io/index.ts';
-import { watchFleet } from '../../../src/index.ts';
+import { watchFleet } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { scene, team } from '../../operations/coding/scene.ts';

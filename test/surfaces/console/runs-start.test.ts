@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { rememberRuns } from '../../../src/features/run/history/run-memory.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { ask } from '../http/access-fixture.ts';
 import { type Api, startApi } from '../http/fixture.ts';

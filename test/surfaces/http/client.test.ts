@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CancelledError, createClient, InvalidDataError, SkeinError, TimeoutError } from '../../../src/client.ts';
-import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { CancelledError, createClient, InvalidDataError, SkeinError, TimeoutError } from '../../../src/entry/client.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { shop } from '../../features/fleet/user-namespaces.ts';
 import { type Api, startApi } from './fixture.ts';
 import { runs, studio } from './studio.ts';

@@ -1,6 +1,6 @@
 // A fleet in which one ticket takes steps, a call, a signal, an approval and a failure, depending on its text.
 import { expect, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 const ticket = Type.Object({ customer: Type.String(), text: Type.String(), card: Type.Optional(Type.String()) });
 const Quote = defineContract('desk.intent.quote.v1', Type.Object({ id: Type.String() }), {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { pruneHosts } from '../../../src/operations/ledger/index.ts';
-import { agent, defineContract, openFlow, openShard, Type } from '../../../src/index.ts';
+import { agent, defineContract, openFlow, openShard, Type } from '../../../src/entry/index.ts';
 import { type Api, startApi } from './fixture.ts';
 import { allPages, desk, outlineOf, reachesState, timelinePath } from './fleets-desk.ts';
 

@@ -4,7 +4,7 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { generateClientTypes, generateHttpTypes, HTTP_TYPES_FILE } from '../../../tools/reference/http-types.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
 import { startApi } from './fixture.ts';

@@ -1,6 +1,6 @@
 // What the tests of the inbox put in it.
 import { expect } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/entry/index.ts';
 import { listHosts, readDecisions } from '../../../src/platform/index.ts';
 
 export const MARKUP = '<img src=x onerror=console.error(1)><b>bold</b>';

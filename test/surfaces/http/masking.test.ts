@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { shop, visit } from '../../features/fleet/erasure.ts';
 import { startApi } from './fixture.ts';
 import { take } from './shop.ts';

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { agent, fleet } from '../../../src/index.ts';
+import { agent, fleet } from '../../../src/entry/index.ts';
 import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Note, shop, take } from './shop.ts';

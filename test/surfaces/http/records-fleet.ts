@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/index.ts';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { until } from '../../cluster/cluster.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 

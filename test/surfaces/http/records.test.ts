@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openDatabase, pushPolicy } from '../../../src/features/fleet/index.ts';
 import { searchLedgers } from '../../../src/operations/ledger/index.ts';
-import { openMemory } from '../../../src/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
 import { policyFiles } from '../../../src/platform/index.ts';
 import { encodeLedgerHeader } from '../../../src/core/protocol/ledger.ts';
 import { processSurface } from '../../../src/surfaces/cli/index.ts';

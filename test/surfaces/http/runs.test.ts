@@ -2,7 +2,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
-import { agent, defineContract, fleet, openRuns, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { git, repository } from '../../features/run/repositories.ts';

@@ -1,6 +1,6 @@
 // A shop whose orders charge a card and book a courier, for the tests of the search and of bulk actions.
 import { expect } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 export const Order = defineContract(
   'shop.event.order.v1',

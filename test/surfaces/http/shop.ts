@@ -1,5 +1,5 @@
 // A fleet for the tests of the HTTP API.
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 export const Order = defineContract('shop.intent.order.v1', Type.Object({ item: Type.String() }), { result: Type.String() });
 export const Note = defineContract('shop.event.note.v1', Type.String());

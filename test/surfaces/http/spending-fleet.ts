@@ -1,6 +1,6 @@
 // A shop whose messages spend what they say, may ask for a tool's approval, and may fail, and checks for its figures.
 import { expect } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { allPages } from './fleets-desk.ts';
 
 export const WAIT = { timeout: 60_000, interval: 100 };

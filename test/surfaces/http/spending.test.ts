@@ -6,7 +6,7 @@ import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { asObserved } from '../../../src/features/flow/index.ts';
 import { runCharges } from '../../../src/features/run/history/spending.ts';
 import { runCost } from '../../../src/features/run/index.ts';
-import { agent, fleet } from '../../../src/index.ts';
+import { agent, fleet } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';

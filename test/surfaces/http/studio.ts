@@ -1,5 +1,5 @@
 // A fleet whose handlers stream, publish a status, and wait for callbacks and approvals.
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 export const Chat = defineContract('studio.intent.chat.v1', Type.Object({ mode: Type.String() }), { result: Type.Unknown() });
 export const Draft = defineContract('studio.intent.draft.v1', Type.Object({}), { result: Type.String() });

@@ -1,5 +1,5 @@
 // A fleet for the tests of user tokens. Whatever an end user must not see has the word "internal".
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 
 const data = Type.Object({ from: Type.Optional(Type.String()), text: Type.String(), approval: Type.Optional(Type.String()) });
 export const Ask = defineContract('ask', data, { user: 'from' });

@@ -10,7 +10,7 @@ import { parseToolValue } from '../../flow/model-messages.ts';
 import { notRun, type StoredDecisions } from '../stored-decisions.ts';
 import { toJson } from '../tool-step.ts';
 import type { Params, Response } from './responses.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 
 type Tool = ToolSet[string];
 type ModelCall = Extract<Response['content'][number], { type: 'tool-call' }>;

@@ -12,7 +12,7 @@ import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import { prepareTurn } from '../run-setup.ts';
 import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
 import { durable, durableTurn, someSettings } from './durable.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 
 /**

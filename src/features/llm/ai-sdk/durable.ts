@@ -22,7 +22,7 @@ import { approvedInput, ChangedTools, type ToolSettings } from './changed-tools.
 import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
 import { durableEmbeddingModel, durableImageModel } from './other-models.ts';
 import { findLostChange, type StepQuery } from './prepared-steps.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 import {
   type CallSettings,
   checkToolSteps,

@@ -5,7 +5,7 @@ import { checkArgument, is } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import type { DurableContext, DurableOptions } from '../durable-calls.ts';
 import { durable } from './durable.ts';
-import { extractFacts, type KnownFact, toTranscript } from './extract-facts.ts';
+import { extractFacts, type KnownFact, toTranscript } from '../../../shared/llm/extract-facts.ts';
 import { knownToUser, storeFacts } from './store-facts.ts';
 
 const RELATED_MAX = 20;

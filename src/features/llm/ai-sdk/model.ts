@@ -20,7 +20,7 @@ import {
   toModelUsage,
   toParts,
 } from './responses.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 
 /** The settings that decide how a response is read and what is stored of it. */
 export interface ResponseSettings {

@@ -3,7 +3,7 @@ import type { EmbeddingModel, ImageModel } from 'ai';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import { defaultProvider, storedMetadata } from './model.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 
 /** A step stores at most 16 MiB. That holds this many vectors of 4,096 numbers. */
 const EMBEDDINGS_PER_STEP_MAX = 128;

@@ -7,7 +7,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { ModelUsage } from '../../flow/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse, isModelRetryable } from '../retries.ts';
-import { sdk } from './sdk.ts';
+import { sdk } from '../../../shared/llm/ai-sdk.ts';
 
 export type Model = ReturnType<typeof wrapLanguageModel>;
 export type Params = Parameters<Model['doGenerate']>[0];

@@ -2,7 +2,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import type { AgentContext, Step } from '../../flow/context.ts';
 import { userMemoryHooks } from '../../flow/user-memory-hooks.ts';
-import type { ExtractedFacts, KnownFact } from './extract-facts.ts';
+import type { ExtractedFacts, KnownFact } from '../../../shared/llm/extract-facts.ts';
 
 /** Describes a memory that was recalled for a user. A common one gets no id, so the model cannot name it. */
 export function knownToUser({ id, scope, text, subject, relation, object }: memory.EngramRecord): KnownFact {

@@ -5,7 +5,7 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { formatDay, memoryLine, messageRole, modelParts } from '../../flow/model-messages.ts';
 import { userMemoryHooks } from '../../flow/user-memory-hooks.ts';
-import { extractFacts, type ExtractFactsOptions } from '../ai-sdk/extract-facts.ts';
+import { extractFacts, type ExtractFactsOptions } from '../../../shared/llm/extract-facts.ts';
 import { knownToUser, storeFacts } from '../ai-sdk/store-facts.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import type { ChatPrompt } from '../prompt-log.ts';

@@ -3,7 +3,7 @@
  * and early releases of `ai` 7 know neither `reset-step` nor the reason of an approval request.
  */
 import type * as Sdk from 'ai';
-import { findSdk } from '../installed-sdk.ts';
+import { findSdk } from '../../../shared/llm/installed-sdk.ts';
 import type { UiChunk } from './ui-chunks.ts';
 
 /** Ends a text that a page cannot take back. */

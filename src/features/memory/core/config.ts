@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import { DEFAULT_TRUST } from '../trust/index.ts';
+import { DEFAULT_TRUST } from '../../../core/trust/index.ts';
 import type { Quota } from './scope.ts';
 import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './conflicts.ts';
 

@@ -13,7 +13,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
-import { type Evidence, Reputation, trustTable, type Vouch } from '../trust/index.ts';
+import { type Evidence, Reputation, trustTable, type Vouch } from '../../../core/trust/index.ts';
 import { DEFAULT_SCOPE_SETTINGS, mayRead, parseRequester, baseScopeName } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { isVerification, TRUST_HOLDS, TRUST_VOUCH } from './entry-requests.ts';

@@ -1,56 +1,7 @@
 /**
- * The exports of the mesh's deterministic core. A mesh makes many agents commit an operation at one target time, T. The core
- * tracks which agents are alive, predicts how long each needs to be ready (its "impedance" or "lead"), plans when to instruct
- * each, and decides whether a quorum will make T.
- *
- * The files in this folder implement the numbered mesh of `openMesh`, whose agents form clusters and sectors:
- *   `MeshActor`    the actor of the root and of each regional coordinator
- *   `AgentActor`   the actor that plays one host's agents in a simulation
- *   `JobActor`     the actor for long-running jobs and questions to people
- *
- * `members/` implements the mesh of a fleet's named members, as the state machines `Root`, `Coordinator` and `MemberHost`.
+ * The deterministic core of a fleet's mesh, which makes many members commit an operation at one target time. `members/` has the
+ * state machines `Root`, `Coordinator` and `MemberHost`. The files beside this one are the rules that they apply.
  */
-export type { Accuracy } from './accuracy.ts';
-export { AgentActor, type AgentModel, type SimulatedWork } from './agent-actor.ts';
-/** Latency anomalies, and planning when to instruct each agent. */
-export { HORIZON_MS, LATE_JOIN, leadSketch, planArrival, SUBSTITUTED, hedgeWinner } from './arrival.ts';
-/** Circuit breakers, agent classes, clock offsets and the conflict log. */
-export { CLASS_COUNTS, CLASSES, HUMAN, BASELINE_SERVICE_MS } from './classes.ts';
-export { ClockBound, DRIFT_PPM, oneWayMs } from './clock-bound.ts';
-export { type ConflictPage, type ConflictRecord, type ConflictType, STRATEGY } from './conflicts.ts';
-export {
-  JOB_ACTIVITY,
-  NOTIFY_ACTIVITY,
-  type NotifyPayload,
-  JOB_ACTOR,
-  type Job,
-  type JobPayload,
-  type JobQuery,
-  type JobResult,
-  JobActor,
-  type OnCallPerson,
-} from './job-actor.ts';
-/** Operation strategies, the placement of agents, and the mesh actor with its status reports. */
-export { resolveStrategy } from './conductor.ts';
-export { type MeshLayout, MeshPlacement, SKILLS } from './placement.ts';
-export {
-  type AgentStatus,
-  type Calibration,
-  type MeshQuery,
-  MeshActor,
-  type MeshStatus,
-  type SectorStatus,
-} from './mesh-actor.ts';
-export type { Sample } from './history.ts';
-export type { AvailabilityReport } from './availability.ts';
-export { type Incident, INCIDENTS_MAX } from './recovery.ts';
-/** Latency estimates, degraded modes, quorum decisions, and the registry and topology of agents. */
-export { criticalTau, Estimator, type Observation, TAUS } from './estimator.ts';
-export { Operation } from './operation.ts';
-export { decideBeforeT, trinaryQuorum } from './quorum.ts';
-export { Registry, type RouteResult } from './registry.ts';
-export { AGENTS_MAX, defaultClassCounts, type Shape, SHAPE, Topology } from './topology.ts';
-/** The mesh of a fleet's named members. */
 export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, meshHealth } from './members/health.ts';
 export { MemberHost } from './members/host.ts';
@@ -60,6 +11,24 @@ export type * from './members/machines.ts';
 export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
 export { Root } from './members/root.ts';
 export type * from './members/types.ts';
-export { MODULE_FAULT } from './operator-actions.ts';
 export type { Member } from './members/roster.ts';
 export type { findAway } from './members/presence.ts';
+export type { ConflictType } from './conflicts.ts';
+export type { Breakers, isMeshOpen } from './breakers.ts';
+export type {
+  BASELINE_SERVICE_MS,
+  CLASSES,
+  CLASS_COUNTS,
+  HUMAN,
+  ImpedanceClass,
+  PRIOR_FORWARD_MS,
+  PRIOR_SERVICE_MS,
+  PRIOR_UNIT_SHARE,
+  payloadUnits,
+} from './classes.ts';
+export type { ClockBound, ClockEstimate, DRIFT_PPM, oneWayMs } from './clock-bound.ts';
+export type { ConflictLog, ConflictPage, ConflictQuery, ConflictRecord, STRATEGY } from './conflicts.ts';
+export type { Mode, RESTRICTIONS, allowedIn, modeForActiveShare } from './modes.ts';
+export type { clampLog, quantileStep } from './quantiles.ts';
+export type { BeforeT, QUORUM, QuorumRule, Tally, Verdict, decideBeforeT, trinaryQuorum } from './quorum.ts';
+export type { AGENTS_MAX, SHAPE, Shape, Topology, defaultClassCounts, ensureCapacity } from './topology.ts';

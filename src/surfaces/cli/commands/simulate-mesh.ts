@@ -6,7 +6,7 @@
  * `invited` to an operation: `inWindow` committed on time, and `onReceipt` would have been on time under the simpler strategy of
  * acting when the message arrives. `extra` counts additional messages to standby agents.
  */
-import { type SimulatedOperation, simulateMesh } from '../../../features/mesh/simulate.ts';
+import { type SimulatedOperation, simulateMesh } from '../../../compat/mesh/simulate.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';

@@ -12,7 +12,7 @@ import {
   type MeshCommandRequest,
   meshIsLive,
   type MeshTop,
-} from '../../../features/mesh/index.ts';
+} from '../../../compat/mesh/index.ts';
 import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
 import { findProjectRoot, type Problem } from '../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';

@@ -1,5 +1,5 @@
 /** `skein mesh "..."`: sends a natural-language request to the mesh. If a model is named, it translates the sentence first. */
-import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../features/mesh/index.ts';
+import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../compat/mesh/index.ts';
 import { findProjectRoot, type Outcome } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';

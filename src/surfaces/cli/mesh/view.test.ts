@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { MeshTop } from '../../../features/mesh/index.ts';
+import type { MeshTop } from '../../../compat/mesh/index.ts';
 import { meshFrame, meshNews } from './view.ts';
 import { styleFor } from '../../shared/terminal.ts';
 

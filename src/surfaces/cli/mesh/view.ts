@@ -10,7 +10,7 @@
  *
  * `symbol` names its glyphs after the task states of a run, such as `landed`. Here they are only shapes.
  */
-import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
+import { escalatedText, type MeshTop } from '../../../compat/mesh/index.ts';
 import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 

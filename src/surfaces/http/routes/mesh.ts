@@ -2,7 +2,7 @@
  * The route that reports the state of the mesh of numbered agents that `skein mesh up` runs, for the console's map and charts.
  */
 import type { Static, TProperties, TSchema } from 'typebox';
-import { callMesh, meshIsLive } from '../../../features/mesh/index.ts';
+import { callMesh, meshIsLive } from '../../../compat/mesh/index.ts';
 import { findProjectRoot } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';

@@ -2,7 +2,7 @@
 import { cpSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { agent, Ask, Broadcast, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { agent, Ask, Broadcast, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, joined, outcomes, PATIENT, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';

@@ -1,7 +1,7 @@
 // What actions and gathers may spend and what they leave behind, for any place of a fleet.
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { cli, expectVerified } from '../erasure.ts';
 import { joined, PATIENT, Vote } from './meshes.ts';
 

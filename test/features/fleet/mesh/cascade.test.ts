@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { runCascade } from '../../../../src/features/fleet/mesh/cascade.ts';
-import { agent, defineContract, fleet, Type } from '../../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { opened } from '../running-fleets.ts';
 import { command, recorder, SAFE, Switch } from './meshes.ts';
 

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { KeyChange, KeyState } from '../../../../src/features/fleet/keys/key-state.ts';
 import { SigningKey } from '../../../../src/features/fleet/keys/signing-key.ts';
-import { fleet } from '../../../../src/index.ts';
+import { fleet } from '../../../../src/entry/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, PATIENT, SAFE, Switch, Vote } from './meshes.ts';

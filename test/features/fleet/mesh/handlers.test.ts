@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, defineContract, fleet, simulateFleet, Type } from '../../../../src/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, joined, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
 import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/lines.ts';
-import { fleet } from '../../../../src/index.ts';
+import { fleet } from '../../../../src/entry/index.ts';
 import { scratchProject } from '../../../manual/examples.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, joined, lineClient, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';

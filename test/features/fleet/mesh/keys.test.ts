@@ -13,8 +13,8 @@ import { KeyChange, KeyState } from '../../../../src/features/fleet/keys/key-sta
 import { openKeyStorage } from '../../../../src/features/fleet/keys/key-storage.ts';
 import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
 import { SigningKey } from '../../../../src/features/fleet/keys/signing-key.ts';
-import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/fleet.ts';
-import { openResponseSigner } from '../../../../src/member.ts';
+import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/entry/fleet.ts';
+import { openResponseSigner } from '../../../../src/entry/member.ts';
 import { backUp, restore } from '../../../../src/operations/backup/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { runCli } from '../places.ts';

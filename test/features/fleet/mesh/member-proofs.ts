@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { cli, expectVerified } from '../erasure.ts';
 import { runCli } from '../places.ts';
 import { newHome } from '../running-fleets.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
-import { agent, defineContract, Type } from '../../../../src/index.ts';
+import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { main, processSurface } from '../../../../src/surfaces/cli/index.ts';
 
 export const Switch = defineContract('edge.intent.switch.v1', Type.Object({ version: Type.Integer() }));

@@ -1,6 +1,6 @@
 // A fleet with people, and the means to answer for them over the HTTP API.
 import { expect } from 'vitest';
-import { agent, Ask, defineContract, Delegate, fleet, person, Type } from '../../../../src/index.ts';
+import { agent, Ask, defineContract, Delegate, fleet, person, Type } from '../../../../src/entry/index.ts';
 
 export const Vote = defineContract('vote', Type.Object({ who: Type.String(), note: Type.String() }, { title: 'Refund it?' }), {
   result: Type.Boolean(),

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { agent, Ask, defineContract, person, Type } from '../../../../src/index.ts';
+import { agent, Ask, defineContract, person, Type } from '../../../../src/entry/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { ledgerOf } from '../../../surfaces/http/inbox-fixture.ts';
 import { filesWith } from '../erasure.ts';

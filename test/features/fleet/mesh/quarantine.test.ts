@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { agent, fleet } from '../../../../src/index.ts';
+import { agent, fleet } from '../../../../src/entry/index.ts';
 import { opened } from '../running-fleets.ts';
 import { command, joined, PATIENT, Switch } from './meshes.ts';
 

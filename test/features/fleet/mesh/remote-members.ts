@@ -3,7 +3,7 @@ import { on, once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { connectMember } from '../../../../src/member.ts';
+import { connectMember } from '../../../../src/entry/member.ts';
 import { newHome } from '../running-fleets.ts';
 
 /** A lease that no stall of the machine ends. */

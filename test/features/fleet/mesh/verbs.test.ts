@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, Ask, Broadcast, connectFleet, Delegate, fleet, person } from '../../../../src/index.ts';
+import { agent, Ask, Broadcast, connectFleet, Delegate, fleet, person } from '../../../../src/entry/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { addedPartitions, dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
 import { owningPartition } from '../../../../src/features/flow/core/index.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { openPartitions, until } from './partitions.ts';
 
 const fields = Type.Object({ key: Type.String(), to: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });

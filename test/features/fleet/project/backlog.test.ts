@@ -1,8 +1,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { connectFleet } from '../../../../src/fleet.ts';
-import { backUp, restore } from '../../../../src/index.ts';
+import { connectFleet } from '../../../../src/entry/fleet.ts';
+import { backUp, restore } from '../../../../src/entry/index.ts';
 import { backlogTests, Job, shop } from '../backlog.ts';
 import { embeddedPlace, runCli } from '../places.ts';
 import { newHome, opened } from '../running-fleets.ts';

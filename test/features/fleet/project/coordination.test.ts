@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { backUp, restore } from '../../../../src/index.ts';
+import { backUp, restore } from '../../../../src/entry/index.ts';
 import { Batch, coordination } from '../coordination.ts';
 import { until } from '../partition/partitions.ts';
 import { newHome, opened } from '../running-fleets.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { hasCluster, useCluster } from '../../../cluster/cluster.ts';
 import { newHome, opened } from '../running-fleets.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { newHome, opened } from '../running-fleets.ts';
 
 const Use = defineContract('use', Type.Any());

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { LEDGER_KINDS } from '../../../../src/core/protocol/ledger.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { openMemory } from '../../../../src/features/memory/index.ts';
-import { agent, defineContract, fleet, openFlow, Type } from '../../../../src/index.ts';
+import { agent, defineContract, fleet, openFlow, Type } from '../../../../src/entry/index.ts';
 import { readEntries } from '../../../../src/runtime/embedded/store/entries.ts';
 import { journalRows } from '../../../../src/runtime/embedded/store/journal-rows.ts';
 import { planPrune } from '../../../../src/runtime/embedded/store/prune-plan.ts';

@@ -1,6 +1,6 @@
 // The topics are those of the samples of Temporal, Restate, DBOS and Vercel Workflow.
 import { describe } from 'vitest';
-import { connectFleet } from '../../../../src/fleet.ts';
+import { connectFleet } from '../../../../src/entry/fleet.ts';
 import { embeddedPlace } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
 import { ownFleetScenarios } from '../scenarios/own-fleet.ts';

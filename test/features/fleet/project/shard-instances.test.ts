@@ -1,7 +1,7 @@
 /** The instances of a shard in an embedded fleet and in a simulation. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { defineContract, fleet, simulateFleet, Type } from '../../../../src/index.ts';
-import { IncidentStatus, shard } from '../../../../src/shards.ts';
+import { defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import { IncidentStatus, shard } from '../../../../src/entry/shards.ts';
 import { runCommand } from '../../shards/command.ts';
 import { until, useShards } from '../../shards/fixture.ts';
 

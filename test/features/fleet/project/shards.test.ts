@@ -13,8 +13,8 @@ import {
   openFlow,
   simulateFleet,
   Type,
-} from '../../../../src/index.ts';
-import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/shards.ts';
+} from '../../../../src/entry/index.ts';
+import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/entry/shards.ts';
 import { runCommand } from '../../shards/command.ts';
 import { until, useShards } from '../../shards/fixture.ts';
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
-import { simulateFleet } from '../../../../src/testing.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
+import { simulateFleet } from '../../../../src/entry/testing.ts';
 import { embeddedPlace, runCli } from '../places.ts';
 import { CONTRACTS, desk, userTests } from '../users.ts';
 

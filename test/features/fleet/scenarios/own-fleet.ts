@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
-import { simulateFleet } from '../../../../src/testing.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
+import { simulateFleet } from '../../../../src/entry/testing.ts';
 import { runCli } from '../places.ts';
 import { jsonLines, newHome } from '../running-fleets.ts';
 

@@ -1,7 +1,7 @@
 // The scenarios that need no restart. They share one fleet, in which each has agents of its own.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/fleet.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/fleet.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 
 const HOUR = 3_600_000;

@@ -15,7 +15,7 @@ import {
   simulateFleet,
   Type,
   worker,
-} from '../../../../src/index.ts';
+} from '../../../../src/entry/index.ts';
 import { parseTrace } from '../../../../src/core/ports/index.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { pathsOf, serve } from './collector.ts';

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { MemoryRefused, openMemory } from '../../../../src/index.ts';
+import { MemoryRefused, openMemory } from '../../../../src/entry/index.ts';
 import { temporary } from '../../run/repositories.ts';
 
 const PATIENT = { timeoutMs: 60_000 };

@@ -6,7 +6,7 @@ import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterEach, expect, it, vi } from 'vitest';
 import { findLesson } from '../../../../src/features/run/agents/context/lessons.ts';
-import { openMemory } from '../../../../src/index.ts';
+import { openMemory } from '../../../../src/entry/index.ts';
 import { usingMemory } from '../../../../src/operations/repo/index.ts';
 import { callControl } from '../../../../src/runtime/embedded/index.ts';
 import { clone } from '../elsewhere.ts';

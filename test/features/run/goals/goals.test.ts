@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { RunNews, RunView } from '../../../../src/index.ts';
-import { openFleet } from '../../../../src/index.ts';
+import type { RunNews, RunView } from '../../../../src/entry/index.ts';
+import { openFleet } from '../../../../src/entry/index.ts';
 import { defineGoal } from '../../../../src/features/run/goals/engine/goal-definition.ts';
 import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
 import { blocksOf, scratchProject } from '../../../manual/examples.ts';

@@ -1,7 +1,7 @@
 /** What a plan says about a request that may not do what its author meant. */
 import { expect, it } from 'vitest';
 import { pack } from '../../../../src/features/run/goals/index.ts';
-import { openFleet } from '../../../../src/index.ts';
+import { openFleet } from '../../../../src/entry/index.ts';
 import { repository, request, shell } from '../repositories.ts';
 
 async function prepare(over) {

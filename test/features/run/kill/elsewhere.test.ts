@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Fleet, LiveRun } from '../../../../src/index.ts';
+import type { Fleet, LiveRun } from '../../../../src/entry/index.ts';
 import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 

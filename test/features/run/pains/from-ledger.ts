@@ -1,5 +1,5 @@
 /** A run as its signed ledger alone tells it. What a surface makes of this and of the records has to be the same. */
-import type { LedgerRow, RunView } from '../../../../src/index.ts';
+import type { LedgerRow, RunView } from '../../../../src/entry/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { sum, formatExceededLimit } from '../../../../src/core/budget/allowance.ts';
 

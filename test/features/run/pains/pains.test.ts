@@ -5,7 +5,7 @@
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { RunRequest, RunView } from '../../../../src/index.ts';
+import type { RunRequest, RunView } from '../../../../src/entry/index.ts';
 import { runGauges } from '../../../../src/features/run/projection.ts';
 import { AlertWatch } from '../../../../src/core/governance/index.ts';
 import { inProcessBus, Metrics } from '../../../../src/runtime/embedded/index.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { LiveRun, RunRequest } from '../../../../src/index.ts';
+import type { LiveRun, RunRequest } from '../../../../src/entry/index.ts';
 import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell, temporary } from '../repositories.ts';
 

@@ -8,7 +8,7 @@
  */
 import { naturalExp, naturalLog } from '../../../../core/kernel/math.ts';
 import { CLUSTER } from '../breakers.ts';
-import { clampLog, quantileStep } from '../estimator.ts';
+import { clampLog, quantileStep } from '../quantiles.ts';
 import { type Cluster, Clusters } from './clusters.ts';
 import { LOST_MS } from './health.ts';
 import type { HostResult } from './messages.ts';

@@ -8,7 +8,7 @@
  * agents can collude and checks cannot.
  */
 import { work } from '../../../../core/contracts/index.ts';
-import { eigenTrust } from '../../../memory/trust/eigen-trust.ts';
+import { eigenTrust } from '../../../../core/trust/eigen-trust.ts';
 import type { AttemptHistory } from './history.ts';
 import type { Revert } from './reverts.ts';
 import type { AgentReputation } from './types.ts';

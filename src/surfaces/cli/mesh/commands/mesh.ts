@@ -15,7 +15,7 @@ import {
   programsFor,
   restoreBackup,
   serveMesh,
-} from '../../../../features/mesh/index.ts';
+} from '../../../../compat/mesh/index.ts';
 import { normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { findProjectRoot } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';

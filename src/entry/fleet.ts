@@ -1,0 +1,138 @@
+/** `skein/fleet`: define and run fleets and flows. */
+
+// # Fleets
+export { fleet } from '../features/fleet/definition.ts';
+export type {
+  FleetDefinition,
+  FleetEvent,
+  FleetMemoryOptions,
+  FleetOptions,
+  FleetRetention,
+  OpenFleetOptions,
+  RunningFleet,
+} from '../features/fleet/types.ts';
+export type {
+  FleetTopic,
+  JetStreamTopic,
+  KafkaSinkOptions,
+  KafkaTopic,
+  SourceOptions,
+  SourceRecord,
+} from '../features/fleet/topics/types.ts';
+export { connectFleet, type ConnectOptions } from '../features/fleet/client/connect-fleet.ts';
+export type { FleetClient } from '../features/fleet/client/connect.ts';
+export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/member-rules.ts';
+export { person, type PersonOptions } from '../features/fleet/mesh/person.ts';
+export type { MemberToken, MemberTokenOptions, UserToken } from '../features/fleet/users/token-types.ts';
+export type { ClusterEvent, ClusterOptions, Labels } from '../features/fleet/cluster/options.ts';
+export type { SecurityOptions } from '../features/fleet/cluster/security/options.ts';
+export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from '../features/flow/flag.ts';
+export type { FlagControl, FlagStatus, SetFlagOptions } from '../features/fleet/flags/control.ts';
+export type { ForgetUserOptions } from '../features/memory/index.ts';
+export type { UserReport } from '../features/fleet/users/report-types.ts';
+export type { ErasedCounts, ExportedRecord, UserErasure, UserExport, UserMethods } from '../features/fleet/users/types.ts';
+export type { Schedule } from '../features/fleet/schedules/schedules.ts';
+export type { SubscribeOptions, Subscriber } from '../features/fleet/subscriptions.ts';
+export {
+  command,
+  http,
+  a2a,
+  worker,
+  type CommandOptions,
+  type HttpOptions,
+  type A2aOptions,
+  type WorkerOptions,
+  type ExternalHandler,
+} from '../features/fleet/external/index.ts';
+export type { ProgramOptions } from '../features/fleet/external/programs.ts';
+export type { EndpointOptions } from '../features/fleet/external/endpoint.ts';
+
+// # Flows
+export { openFlow } from '../features/fleet/definition.ts';
+export {
+  agent,
+  NonRetryableError,
+  type Agent,
+  type AgentOptions,
+  type Turn,
+  type Flow,
+  type FlowOptions,
+} from '../features/flow/open.ts';
+export type {
+  /** A message with its id, its contract type and the ids of what caused it. */
+  FlowMessage,
+} from '../features/flow/core/index.ts';
+export type { FlowOutput } from '../features/flow/open.ts';
+export type {
+  /** Queue lengths, counts, latencies and canary state of a flow. */
+  FlowStatus,
+} from '../features/flow/core/index.ts';
+export type { CanaryOptions, AgentRelease } from '../features/flow/open.ts';
+export { DeadlockError } from '../features/flow/failures.ts';
+export type {
+  AgentContext,
+  Step,
+  StepOptions,
+  DeliveryOptions,
+  Callback,
+  Authorization,
+  AuthorizeOptions,
+  AttributeChanges,
+  KeyLimit,
+  Debounce,
+  SignalOptions,
+  CallAllOptions,
+  Duration,
+  MapOptions,
+  RaceResult,
+  Handler,
+  Budget,
+  BudgetStatus,
+  Spend,
+  RateLimit,
+  Receipt,
+  MessageId,
+  ResultOptions,
+  RetryOptions,
+  Backoff,
+  BreakerOptions,
+  BreakerStatus,
+  OpenDifference,
+  DrainOptions,
+  Drained,
+  FlowDefinition,
+  AgentRuntime,
+  FlowEvent,
+} from '../features/flow/index.ts';
+export type { SendOptions, SpendReport } from '../features/flow/index.ts';
+export type { TraceContext } from '../core/ports/index.ts';
+export { aiUsage, type TokenPrice } from '../features/flow/usage.ts';
+export type { ApprovalRequest } from '../features/flow/approval-store.ts';
+export type { ModelUsage } from '../features/flow/usage.ts';
+
+// # Messages and streams
+export type * from './message-types.ts';
+
+// # Coding agents
+export type { CodingAgent } from '../operations/coding/agent.ts';
+export { codingAgent } from './coding-agents.ts';
+export type { CodingAgentOptions } from '../operations/coding/options.ts';
+export type { CodingRequest, CodingVerdict } from '../operations/coding/contract.ts';
+
+// # Tickets
+export { watchFleet } from './coding-agents.ts';
+export type { WatchOptions } from '../operations/watch/watch-fleet.ts';
+export type { TicketStatus } from '../operations/watch/messages.ts';
+export { ForgeError } from '../core/ports/forge-error.ts';
+export type {
+  Authored,
+  Comment as ForgeComment,
+  CommitCheck,
+  Forge,
+  ForgePullRequest,
+  PullRequestDraft,
+  Ticket,
+  Tracker,
+} from '../features/forges/types.ts';
+
+export * from './contracts-and-errors.ts';

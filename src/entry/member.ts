@@ -1,0 +1,19 @@
+/** `skein/member`: join a fleet's mesh over WebSocket, from any runtime. It loads no module of Node and no dependency. */
+
+// # Remote members
+export { connectMember } from '../features/fleet/remote/connect.ts';
+export type {
+  ConnectedMember,
+  ConnectMemberOptions,
+  MemberContract,
+  MemberPayload,
+  MemberResult,
+} from '../features/fleet/remote/types.ts';
+export type { AnswerContext, JoinedMesh } from '../features/fleet/mesh/join-types.ts';
+export type { ActionContext } from '../features/flow/index.ts';
+
+// # Keys
+export type { KeyStorage } from '../features/fleet/keys/key-storage.ts';
+export { openResponseSigner, type RequestHeaders, type ResponseSigner } from '../features/fleet/keys/response-signer.ts';
+
+export * from './errors.ts';

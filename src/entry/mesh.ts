@@ -1,0 +1,48 @@
+/** `skein/mesh`: act on many agents at once, and gather their answers. */
+
+// # Mesh
+export type { ActingOptions, ActionContext, ActionHandlers } from '../features/flow/index.ts';
+export { joinMesh } from '../features/fleet/mesh/join.ts';
+export type { AnswerContext, JoinedMesh, JoinMeshOptions } from '../features/fleet/mesh/join-types.ts';
+export type {
+  ActCounts,
+  ActOptions,
+  ActResult,
+  FleetMesh,
+  MemberOutcome,
+  MemberSelector,
+  MeshMember,
+  RevokedKey,
+} from '../features/fleet/mesh/types.ts';
+export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from '../features/flow/mesh-types.ts';
+export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/member-rules.ts';
+export type {
+  AnswerGroup,
+  MemberFailure,
+  MeshAskOptions,
+  MeshAskResult,
+  MeshBroadcastOptions,
+  MeshBroadcastResult,
+  MeshDelegateOptions,
+  MeshDelegateResult,
+  MeshTextMethods,
+  MeshTextOptions,
+} from '../features/fleet/mesh/verb-types.ts';
+export type { CurrentValueInfo, MemberConflict, MeshHealth, SectorHealthReport } from '../features/mesh/core/members/types.ts';
+export type { GatherMethod } from '../features/fleet/mesh/gather-method.ts';
+export type {
+  Gather,
+  GatherAmount,
+  GatherAnswer,
+  GatherFailure,
+  GatherOptions,
+  GatherOutcome,
+  GatherReply,
+  GatherResult,
+  HedgeOptions,
+} from '../platform/gather-types.ts';
+export { openMesh } from '../compat/mesh/open.ts';
+export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from '../compat/mesh/live-mesh.ts';
+export type { AgentProgram, AgentActions, AgentCall } from '../compat/mesh/io/index.ts';
+
+export * from './contracts-and-errors.ts';

@@ -1,0 +1,32 @@
+/** `skein/openai-agents`: durable agents with the OpenAI Agents SDK. It needs the package `@openai/agents`. */
+
+// # OpenAI Agents SDK
+export { durableRun, type DurableRunOptions } from '../features/llm/openai-agents/durable-run.ts';
+export { type AgentChatOptions, chatAgent } from '../features/llm/openai-agents/chat.ts';
+
+// # Models and chats
+export {
+  type AnsweredTurn,
+  type ChatMemoryOptions,
+  type ChatAgent,
+  type ChatFile,
+  type ChatFleet,
+  chatHandler,
+  type ChatHandlerOptions,
+  type ChatLimits,
+  type ChatMessage,
+  type ChatOptions,
+  chatStore,
+  type ChatStore,
+  type ChatSummary,
+  type CompactionContext,
+  type CompactionRule,
+  currentStep,
+  type DurableOptions,
+  type FinishedMessage,
+  type PerTurn,
+  reportUsage,
+  shared,
+  type UiMessage,
+  type UsageReport,
+} from '../features/llm/index.ts';

@@ -1,0 +1,30 @@
+/** Types of the nested results and rarely used options of the public API. The API reference does not describe them one by one. */
+export type { Release } from '../features/flow/core/index.ts';
+export type { MeshStatus, Incident, Job, OnCallPerson, Calibration } from '../compat/mesh/core/index.ts';
+export type { MeshFigures, Begun, Cascade, Told, Where } from '../compat/mesh/live-mesh.ts';
+export type { Kpi, Kpis } from '../compat/mesh/kpis.ts';
+export type { ClassPicture, OperationPicture } from '../compat/mesh/monitor.ts';
+export type { MeshReport, Moment, Said } from '../compat/mesh/report.ts';
+export type { MemoryIdentity } from '../features/memory/open.ts';
+export type { ActivationReport } from '../platform/policy/policy.ts';
+export type {
+  SwarmView,
+  LiveProcess,
+  RunNews,
+  RunReading,
+  RunCost,
+  RunRow,
+  PlannedTask,
+  PlanView,
+  PlannedCommand,
+  LedgerRow,
+  RunEvidence,
+  PullRequest,
+  ResumeOptions,
+  StartOptions,
+  ResumeLimits,
+  ReplayReport,
+} from '../features/run/types.ts';
+export type { Explanation as RunExplanation, ExplanationLine, DeadLetterDone, RaisedLimit } from '../platform/types.ts';
+export type { DrillReport, HaltRow, HaltAnswer, ResumeReport, OperatorsReport } from '../platform/halt/types.ts';
+export type { FleetLedgers, ForkReport, EntryProofReport } from '../operations/ledger/types.ts';

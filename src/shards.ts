@@ -1,9 +1,0 @@
-/** `skein/shards`: shards that run as agents of a fleet. */
-
-// # Shards in a fleet
-export { shard } from './features/fleet/shards/shard.ts';
-export type { BidContext, FleetShardOptions, ShardHandler } from './features/fleet/shards/types.ts';
-export type { InstanceOptions, ShardInstance } from './features/fleet/shards/instance-types.ts';
-export { IncidentStatus } from './features/fleet/shards/incidents.ts';
-export { capabilityContract, shardFromDefinition } from './features/fleet/shards/from-definition.ts';
-export { offerFromFleet } from './features/fleet/shards/from-fleet.ts';
