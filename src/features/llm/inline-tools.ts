@@ -3,13 +3,13 @@
  * `toolSteps`. A replay runs such a tool again, since it may emit messages or register compensations. If the tool is gone or refuses
  * the input, the replay skips the operations in the call's scope, and takes its stored result.
  */
+import type { AgentContext } from '../flow/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
 import { currentBranch } from '../flow/call-sites.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
 import type { Execution } from '../flow/execution.ts';
 import { contextItems, operationsAhead } from '../flow/run-log.ts';
 import { encodeValue } from '../flow/values.ts';
-import type { DurableContext } from './durable-calls.ts';
 import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
 import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
 
@@ -23,14 +23,14 @@ const occurrences = new WeakMap<object, Map<string, number>>();
 export class InlineCall {
   /** Set if the call has ended in an earlier run without a stored result. The stream has its real output. */
   isResultLost = false;
-  readonly #ctx: DurableContext;
+  readonly #ctx: Pick<AgentContext, 'step' | 'patched'>;
   readonly #execution: Execution;
   readonly #call: ToolCall;
   readonly #scope: string;
   /** The names of the step that ends the call. */
   readonly #endings: Readonly<Record<'result' | 'stopped', string>>;
 
-  constructor(ctx: DurableContext, execution: Execution, call: ToolCall) {
+  constructor(ctx: Pick<AgentContext, 'step' | 'patched'>, execution: Execution, call: ToolCall) {
     this.#ctx = ctx;
     this.#execution = execution;
     this.#call = call;
