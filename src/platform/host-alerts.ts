@@ -7,6 +7,10 @@ import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAI
 import type { Metrics } from '../runtime/embedded/index.ts';
 
 const RECOVERED_MS = 6000; // the store alert resolves after this long without a failure; longer than the host's retry interval
+const SILENT_METRIC = 'skein_halt_silent_hosts';
+// An acknowledgement is overdue 5 s after a halt, and a halted run gives up its activities and closes 5 s later. The usual
+// interval would miss that window half of the time.
+const SILENT_INTERVAL_MS = 2000;
 
 export interface HostAlertsOptions {
   readonly metrics: Metrics;
@@ -24,10 +28,11 @@ export interface HostAlertsOptions {
   readonly say: (alert: Alert) => void;
 }
 
-/** Evaluates the alert rules for one host every 10 s until it is closed. */
+/** Evaluates the alert rules for one host periodically until it is closed. */
 export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
+  readonly #silentTimer: NodeJS.Timeout;
   readonly #onAlert: (alert: Alert) => void;
   #recovery: NodeJS.Timeout | undefined;
 
@@ -37,24 +42,25 @@ export class HostAlerts {
     metrics.gauges(function* () {
       yield ['skein_host_store_failing', Number(firing.has(STORE_FAILING))];
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
-      yield ['skein_halt_silent_hosts', silent()];
+      yield [SILENT_METRIC, silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
       // Skip the flow engine's internal contracts. Users of a flow set latency targets for their agents instead.
       for (const { type, p95 } of contracts)
         if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
     });
-    const watch = new AlertWatch(ALERT_RULES.filter(({ name }) => name !== STORE_FAILING));
+    const watch = new AlertWatch(ALERT_RULES.filter(({ name, metric }) => name !== STORE_FAILING && metric !== SILENT_METRIC));
     watch.begin(metrics.read());
     this.#timer = setInterval(() => {
       // Starts a new measurement interval.
       metrics.turn();
-      for (const alert of watch.evaluate(metrics.read())) {
-        if (alert.state === 'firing') this.#firing.set(alert.rule + alert.labels, alert);
-        else this.#firing.delete(alert.rule + alert.labels);
-        say(alert);
-      }
+      this.#report(watch.evaluate(metrics.read()));
     }, ALERT_INTERVAL);
     this.#timer.unref();
+    const silentWatch = new AlertWatch(ALERT_RULES.filter(({ metric }) => metric === SILENT_METRIC));
+    this.#silentTimer = setInterval(() => {
+      this.#report(silentWatch.evaluate([{ metric: SILENT_METRIC, labels: '', value: silent() }]));
+    }, SILENT_INTERVAL_MS);
+    this.#silentTimer.unref();
   }
 
   get firing(): readonly Alert[] {
@@ -78,5 +84,14 @@ export class HostAlerts {
   close(): void {
     clearTimeout(this.#recovery);
     clearInterval(this.#timer);
+    clearInterval(this.#silentTimer);
+  }
+
+  #report(changes: readonly Alert[]): void {
+    for (const alert of changes) {
+      if (alert.state === 'firing') this.#firing.set(alert.rule + alert.labels, alert);
+      else this.#firing.delete(alert.rule + alert.labels);
+      this.#onAlert(alert);
+    }
   }
 }

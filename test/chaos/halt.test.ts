@@ -144,16 +144,21 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
   });
 
   it('raises an alert while a warden that lives does not answer', { timeout: 300_000 }, async ({ annotate }) => {
-    await annotate('alerts are looked for every 10 s');
+    await annotate('an acknowledgement is overdue after 5 s');
     const top = repository('halt-silent', FILES);
     const running = sitting(top, RUN, LONG);
     await twoWork(running);
+    await until('agents sleep', () => agents(top).length >= 2, 60_000);
     const warden = wardenOf(running.pid)!;
     process.kill(warden, 'SIGSTOP');
-    expect((await skein(top, ['halt', 'run/1']).ended).code).toBe(1);
-    const alert = await running.event(({ type }) => type === 'alert');
-    expect(alert).toMatchObject({ rule: 'halt-not-acknowledged', severity: 'page', state: 'firing' });
-    process.kill(warden, 'SIGCONT');
+    try {
+      expect((await skein(top, ['halt', 'run/1']).ended).code).toBe(1);
+      // A slow machine may raise latency alerts too.
+      const alert = await running.event(({ rule }) => rule === 'halt-not-acknowledged');
+      expect(alert).toMatchObject({ type: 'alert', rule: 'halt-not-acknowledged', severity: 'page', state: 'firing' });
+    } finally {
+      process.kill(warden, 'SIGCONT');
+    }
     expect((await running.ended).document.phase).toBe('stopped');
   });
 

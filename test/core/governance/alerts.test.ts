@@ -74,6 +74,25 @@ it('says that what connects the hosts is away for longer than a moment, and that
   expect(said).toEqual([[], [], [], ['hosts-unreachable firing'], ['hosts-unreachable resolved']]);
 });
 
+it.each([0, 2500, 5000, 7500])('reports a halt that is overdue for only 5 s, from %i ms into an interval', (offsetMs) => {
+  let silent = 0;
+  watch.close();
+  watch = new HostAlerts({
+    metrics: new Metrics(),
+    contracts: [],
+    silent: () => silent,
+    isAway: () => false,
+    say: (alert) => void told.push(alert),
+  });
+  vi.advanceTimersByTime(offsetMs);
+  silent = 1;
+  vi.advanceTimersByTime(5000);
+  expect(watch.firing).toMatchObject([{ rule: 'halt-not-acknowledged' }]);
+  silent = 0;
+  vi.advanceTimersByTime(ALERT_INTERVAL);
+  expect(told.map(({ state }) => state)).toEqual(['firing', 'resolved']);
+});
+
 it('says that a room fails and that messages are given up', () => {
   host.react = () => {
     throw new Error('it cannot bear this');

@@ -19,6 +19,7 @@ export interface Event {
   readonly task?: string;
   readonly state?: string;
   readonly phase?: string;
+  readonly rule?: string;
 }
 
 export interface Ended {
