@@ -15,11 +15,12 @@ import { Traffic } from './traffic.ts';
 
 const SERVICE = 'api-service';
 const WORKERS = 2;
-const [QUIET, SURGE] = [40, 220]; // requests a second; each worker does some 48
-const WANTED_MS = 100;
+const QUIET = 8; // requests a second; each worker does almost 10
+const SURGE = 44;
+const WANTED_MS = 500;
 const LOOK_MS = 500;
 const KILLED_AFTER = 2; // workers that the first planner has started
-const GIVEN_UP_MS = 30_000;
+const GIVEN_UP_MS = 240_000; // only ends a demonstration that hangs
 
 const screen = new Screen(WANTED_MS);
 screen.begin('An API slows down', 'starting a service with two workers, and a fleet whose planner can grow to two instances');
@@ -31,7 +32,7 @@ const app = await incidentFleet(url, screen, (workers, name, child) => {
   screen.workers = workers;
   screen.say(name, `worker ${workers} is up`);
   planners.finishedBy = name;
-  if (workers !== WORKERS + KILLED_AFTER) return;
+  if (workers !== WORKERS + KILLED_AFTER || planners.killed !== '') return;
   planners.killed = name;
   child.kill('SIGKILL');
   screen.say(name, `killed with SIGKILL while scaling up (process ${child.pid})`, 'alarm');
@@ -48,7 +49,9 @@ async function measureUntil(status: 'healthy' | 'degraded', times: number): Prom
   let p95 = 0;
   for (let inRow = 0; inRow < times;) {
     await after(LOOK_MS);
-    p95 = traffic.p95(LOOK_MS) ?? p95;
+    const measured = traffic.p95(LOOK_MS);
+    if (measured === null) continue;
+    p95 = measured;
     screen.measured(p95);
     inRow = (p95 > WANTED_MS ? 'degraded' : 'healthy') === status ? inRow + 1 : 0;
   }

@@ -18,7 +18,7 @@ export interface ServiceState {
   readonly requestMs: number;
 }
 
-const WAITING_MAX = 200;
+const WAITING_MAX = 40;
 const free: ChildProcess[] = [];
 const waiting: ServerResponse[] = [];
 const arrivals: number[] = [];
