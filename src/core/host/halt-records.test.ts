@@ -10,6 +10,25 @@ function word(epoch: number, scope: string, state: HaltRecord['state']): HaltRec
 }
 
 describe('the halt record of one host', () => {
+  const levels = ['FROZEN', 'REDUCING', 'HALTED', 'KILLED'] as const;
+  const pairs = levels.flatMap((severe, index) => levels.slice(0, index).map((mild) => [severe, mild] as const));
+
+  it.each(pairs)('lets %s win over %s in either order, within a scope and across scopes', (severe, mild) => {
+    const stateAfter = (...halts: HaltRecord[]) => {
+      const records = new HaltRecords();
+      for (const halt of halts) records.merge(halt);
+      records.complete();
+      return records.state(['global', 'host/a']);
+    };
+    for (const scope of ['global', 'host/a']) {
+      const first = word(1, 'global', severe);
+      const last = word(2, scope, severe);
+      expect(stateAfter(first, word(2, scope, mild))).toEqual({ state: severe, record: first });
+      expect(stateAfter(word(1, 'global', mild), last)).toEqual({ state: severe, record: last });
+      expect(stateAfter(first, last).record).toEqual(first);
+    }
+  });
+
   it('does not take a later word of one scope for knowledge of an earlier one of another that it missed', () => {
     const records = new HaltRecords();
     records.complete();
