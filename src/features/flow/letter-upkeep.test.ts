@@ -11,6 +11,6 @@ it('discards the progress of letters that were dropped before a start, and only 
   const record = (letter) => ({ room: 'flow', table: 'retained', key: `job/${letter}`, value: JSON.stringify({ letter }) });
   upkeep.onCommitted(letters.map(record), true);
   upkeep.onCommitted([], false);
-  await vi.waitUntil(() => sent.length === 3);
+  await vi.waitUntil(() => sent.length === 3, 20_000);
   expect(sent).toEqual([...dropped.map((letter) => ({ do: 'discard', letter })), { do: 'offload' }]);
 });

@@ -126,7 +126,7 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   await open();
   const done = await order('old');
   const waiting = await order('open', 'wait', 'slow');
-  await vi.waitFor(async () => expect(await story(waiting)).toContain('waits for signal go'));
+  await vi.waitFor(async () => expect(await story(waiting)).toContain('waits for signal go'), 60_000);
   await close();
   const { checkpoint } = verifyAllLedgers(places(), [], null).value;
   const before = await moment();

@@ -86,10 +86,13 @@ describe('a warden', () => {
 
   it('ends a program at its time-out, and one that ignores SIGTERM after the grace', async () => {
     const [polite, deaf] = [mark(), mark()];
-    const results = await Promise.all([
-      warden.exec(['sleep', polite], { ...place.options, timeoutMs: 100 }),
-      warden.exec(['sh', '-c', `trap "" TERM; sleep ${deaf} & sleep ${deaf}`], { ...place.options, timeoutMs: 100 }),
-    ]);
+    // The time-out may come before the shell has set its trap. Only a program that says it has set it counts.
+    const ignoreSigterm = async (timeoutMs) => {
+      const script = `trap "" TERM; echo trapped; sleep ${deaf} & sleep ${deaf}`;
+      const result = await warden.exec(['sh', '-c', script], { ...place.options, timeoutMs });
+      return result.ended === 'timed-out' && result.stdout.length === 0 ? ignoreSigterm(2 * timeoutMs) : result;
+    };
+    const results = await Promise.all([warden.exec(['sleep', polite], { ...place.options, timeoutMs: 100 }), ignoreSigterm(100)]);
     expect(results.map((result) => [result.ended, result.signalName])).toEqual([
       ['timed-out', 'SIGTERM'],
       ['timed-out', 'SIGKILL'],

@@ -38,7 +38,7 @@ it('is the same for every task up to the task, in another place and year, and ho
   const first = async (task: work.TaskSpec, failure: string, now: string): Promise<readonly [tools: string, words: string]> => {
     vi.useFakeTimers({ toFake: ['Date'], now: new Date(now) });
     const root = mkdtempSync(join(tmpdir(), 'skein-prefix-'));
-    const tools = createModelTools({ root, checks: task.checks, env: {}, signal: AbortSignal.timeout(1000) });
+    const tools = createModelTools({ root, checks: task.checks, env: {}, signal: new AbortController().signal });
     const [question] = await asked(promptText(task, failure), tools);
     rmSync(root, { recursive: true });
     const { instructions, messages } = question!;

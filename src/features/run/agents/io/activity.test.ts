@@ -123,7 +123,7 @@ describe('an agent at work', () => {
     const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null };
     const agents = [{ name: 'sh', wallTime: 100 }];
     const meter = new Meter('1', { ...limits, agents }, {});
-    const result = await run(agentFor('sh:sleep 4'), {}, { meter: (...who) => meter.begin(...who) });
+    const result = await run(agentFor('sh:exec sleep 60'), {}, { meter: (...who) => meter.begin(...who) });
     expect(result).toMatchObject({ ended: 'over-limit', over: { scope: 'agent', who: 'sh', what: 'wallTime', max: 100 } });
   });
 
@@ -218,7 +218,7 @@ describe('an agent at work', () => {
   });
 
   test('an agent that goes in circles is stopped as a loop', async () => {
-    const result = await run(agentFor('sh:i=0; while [ $i -lt 50 ]; do echo same; i=$((i+1)); done; sleep 5'));
+    const result = await run(agentFor('sh:i=0; while [ $i -lt 50 ]; do echo same; i=$((i+1)); done; exec sleep 60'));
     expect(result.ended).toBe('loop');
   });
 

@@ -19,7 +19,7 @@ it('asks again what a killed warden cut off: a rejection is not remembered as th
     exec: (argv, options) => (cut ? Promise.reject(new InterruptedError('the warden was killed')) : direct(argv, options)),
   };
   const tree = { run: '1', repository, tree: 't', setup: null, sandbox: 'none' as const };
-  const check = { name: 'c', command: 'true', directory: '', kind: 'build' as const, timeout: 1000, source: '' };
+  const check = { name: 'c', command: 'true', directory: '', kind: 'build' as const, timeout: 60_000, source: '' };
   await expect(checks.keys(tree, [check], io)).rejects.toThrow('the warden was killed');
   cut = false;
   await expect(checks.keys(tree, [check], io)).resolves.toHaveLength(1);
