@@ -3,7 +3,7 @@ import type { RefusedInput } from '../core/host/index.ts';
 import type { StoreError } from '../core/ports/store.ts';
 import type { Alert } from '../core/governance/index.ts';
 import type { GateRule } from '../core/host/index.ts';
-import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../core/kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules, SkeinError } from '../core/kernel/index.ts';
 import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Actor, Store, Telemetry } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, type Refusal } from '../core/protocol/index.ts';
 import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
@@ -11,6 +11,7 @@ import { retentionRule, type Retention } from '../runtime/embedded/store/retenti
 import type { HostBackend } from './host-backend.ts';
 import type { HostCommands } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
+import type { Problem } from './types.ts';
 
 /** Options of {@link openHost}. */
 export interface HostOptions {
@@ -246,4 +247,16 @@ export function withoutNulls<T>(options: T, except: readonly string[] = []): T {
   return Object.fromEntries(
     entries.filter(([key, value]) => value !== undefined && (value !== null || except.includes(key))),
   ) as T;
+}
+
+/** A host cannot open because of its options or its state directory. The message states the cause and the fix. */
+export class CannotStart extends SkeinError {
+  override readonly name = 'CannotStart';
+  /** The same error in structured form, or `null` if there is only the message. */
+  readonly problem: Problem | null;
+
+  constructor(why: string | Problem, options?: ErrorOptions) {
+    super('cannot-start', typeof why === 'string' ? why : [why.what, ...why.details, why.next].join('; '), options);
+    this.problem = typeof why === 'string' ? null : why;
+  }
 }

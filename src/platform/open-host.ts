@@ -8,33 +8,20 @@
  *   <home>/hosts/<host>/  store.db · identity.seed · blobs/         one host's own files
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
 import { FLOOD, Host, registerDirectory, ruleGate } from '../core/host/index.ts';
 import { HOST_ACTOR } from '../core/contracts/host.ts';
 import { system } from '../core/contracts/index.ts';
-import { checkArgument, describeValue, is, type Json, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
-import type {
-  Bus,
-  Gate,
-  Observed,
-  Permit,
-  Query,
-  QueryAnswer,
-  QueryRequest,
-  RecordWrite,
-  Store,
-  StoredWrite,
-  Telemetry,
-} from '../core/ports/index.ts';
+import { checkArgument, describeValue, is, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
+import type { Bus, Gate, Observed, Permit, Telemetry } from '../core/ports/index.ts';
 import { StoreError } from '../core/ports/store.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
 import '../runtime/embedded/schema-library.ts';
-import { makePrivate } from '../runtime/embedded/state-directory.ts';
-import type { Operator, SegmentResolver } from '../runtime/embedded/index.ts';
+import type { Operator } from '../runtime/embedded/index.ts';
 import { embeddedActivities } from '../runtime/embedded/activities.ts';
 import { fileBlobs } from '../runtime/embedded/blobs.ts';
 import { inProcessBus } from '../runtime/embedded/bus/in-process-bus.ts';
@@ -44,15 +31,9 @@ import { direct } from '../runtime/embedded/exec.ts';
 import { haltPort } from '../runtime/embedded/halt/port.ts';
 import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
 import { Metrics } from '../runtime/embedded/metrics.ts';
-import { witnessPath } from '../runtime/embedded/places.ts';
 import { PolicyFiles } from '../runtime/embedded/policy/files.ts';
-import { SqliteQuery } from '../runtime/embedded/query.ts';
-import { createStateDirectory } from '../runtime/embedded/state-directory.ts';
-import { deadLetterEntries } from '../runtime/embedded/store/ledger-page.ts';
-import { committedAt, readStore } from '../runtime/embedded/store/reading.ts';
-import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
+import { committedAt } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
-import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';
 import { hostId } from './host-address.ts';
@@ -64,17 +45,22 @@ import { deadLetterCommands } from './dead-letters.ts';
 import { guarded, warn } from './callbacks.ts';
 import { anEnvelope, HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
-import { checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
+import { CannotStart, checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
 import { openActiveGate } from './policy/gate.ts';
-import type { Problem } from './types.ts';
 import type { OpenHost } from './host-handle.ts';
 import { AgentOwnership } from './agent-ownership.ts';
+import { HostStorage } from './host-storage.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
 const REMOTE_COMMIT_MS = 250; // the lowest latency target on a remote backend; contracts assume a local disk
 const INBOX_FULL_RETRY_MS = 1; // how long the bus pauses delivery when the host's inbox is full
 
+/** What to close, in reverse order, when the host closes or fails to open. */
+type Cleanups = (() => unknown)[];
+type HaltRecord = NonNullable<HostOptions['halts']>;
+
+export { CannotStart };
 export type { HostOptions, HostPlan, HostRule, OpenHost };
 
 /** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
@@ -86,38 +72,6 @@ export function allHosts(realm: string): string {
     is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)),
   );
   return formatSubject(realm, 'group', 'hosts');
-}
-
-/** A host cannot open because of its options or its state directory. The message states the cause and the fix. */
-export class CannotStart extends SkeinError {
-  override readonly name = 'CannotStart';
-  /** The same error in structured form, or `null` if there is only the message. */
-  readonly problem: Problem | null;
-
-  constructor(why: string | Problem, options?: ErrorOptions) {
-    super('cannot-start', typeof why === 'string' ? why : [why.what, ...why.details, why.next].join('; '), options);
-    this.problem = typeof why === 'string' ? null : why;
-  }
-}
-
-/** Names the encryption key of a record. Each table of each actor has its own key. */
-const tableSegment: SegmentResolver = (actor, table) => `${actor} ${table}`;
-
-/** Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the passphrase is wrong. */
-function openEncryptionKeys(passphrase: string | undefined, directory: string, id: string): SegmentKeys | null {
-  const path = join(directory, 'store.keys');
-  const isSealed = existsSync(path);
-  if (passphrase === undefined) {
-    if (isSealed) throw new CannotStart(`the data in ${directory} is encrypted: open the host with its passphrase`);
-    return null;
-  }
-  if (!isSealed && existsSync(join(directory, 'store.db')))
-    throw new CannotStart(
-      `the data in ${directory} is not encrypted: only a new host can have a passphrase, so use another name`,
-    );
-  const keys = new SegmentKeys({ path, master: deriveMasterKey(passphrase, `host ${id}`) });
-  if (!isSealed) keys.rotate('ledger'); // the first key creates the file, which marks the store as encrypted
-  return keys;
 }
 
 /**
@@ -138,12 +92,7 @@ function openEncryptionKeys(passphrase: string | undefined, directory: string, i
 export async function openHost(options: HostOptions): Promise<OpenHost> {
   const hostOptions = checkedHostOptions(options);
   const { realm, name, rooms } = hostOptions;
-  // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
-  if (!isToken(realm) || typeof name !== 'string' || name === '')
-    throw new CannotStart(
-      `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
-    );
-  checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
+  checkRequired(hostOptions);
   // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the host.
   const owner = `host ${realm}/${name}`;
   const onCommitted = guarded(`onCommitted of ${owner}`, hostOptions.onCommitted);
@@ -154,66 +103,23 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
   );
   const metrics = hostOptions.telemetry instanceof Metrics ? hostOptions.telemetry : new Metrics();
   const telemetry = metrics === hostOptions.telemetry ? metrics : teeTelemetry(metrics, hostOptions.telemetry, owner);
-  const cleanups: (() => unknown)[] = [];
+  const cleanups: Cleanups = [];
   const closeAll = async (): Promise<void> => {
     for (const close of cleanups.splice(0).toReversed()) await close();
   };
   try {
     validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
-    if (
-      hostOptions.nats !== undefined &&
-      (hostOptions.home === undefined || hostOptions.peers === 'none' || hostOptions.bus !== undefined)
-    )
-      throw new CannotStart(
-        '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
-      );
-    const home = hostOptions.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
-    if (hostOptions.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
+    const home = chooseHome(hostOptions, cleanups);
     const id = hostId(realm, name);
     const address = `host:${realm}/${id}`;
-    const directory = hostOptions.directory ?? join(home, 'hosts', id);
-    if (hostOptions.home !== undefined) createStateDirectory(home);
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
-    if (hostOptions.directory === undefined) makePrivate(directory);
-    const path = join(directory, 'store.db');
-    const keys = openEncryptionKeys(hostOptions.passphrase, directory, id);
-    const seal =
-      hostOptions.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, tableSegment)));
-    const isJournaled = hostOptions.unjournaled !== true && keys === null;
+    const storage = new HostStorage(hostOptions, home, id);
+    const { directory, path } = storage;
     // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
     const { backend } = hostOptions;
     // Host time starts no earlier than the last commit, so that it never goes back across a restart.
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
-    // The state directory's witness countersigns the checkpoints of its hosts. A host with a custom `directory` is included only
-    // if it has a label.
-    const isWitnessed =
-      hostOptions.home !== undefined && (hostOptions.directory === undefined || hostOptions.label !== undefined);
-    const witness = !isWitnessed
-      ? {}
-      : { witness: { path: witnessPath(home), name: hostOptions.label ?? `host/${realm}/${name}` } };
-    const journaling = isJournaled ? ({ journal: hostOptions.record === true ? 'full' : 'contracts' } as const) : null;
-    const store =
-      backend?.store({ realm, host: id, name, ...journaling }) ??
-      new SqliteStore({
-        path,
-        realm,
-        host: id,
-        // Without a journal, deleted data is also overwritten in the file.
-        ...(journaling ?? { erases: true }),
-        ...witness,
-        ...(hostOptions.sharedThread === true ? { sharedThread: true } : {}),
-        ...(hostOptions.digestsSent === true ? { digestsSent: true } : {}),
-      });
-    const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
-    // Open the halt record, the shared log of halt orders. A new record trusts this directory's key, so that an automatic halt
-    // can be signed before any operator has used the record.
-    const halts = hostOptions.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
-    if (hostOptions.halts === undefined) cleanups.push(() => halts.close());
-    const automaticHalts = new AutomaticHalts({
-      register: halts,
-      operator: openOperatorKey,
-      scope: hostOptions.scopes?.[0] ?? `host/${id}`,
-    });
+    const store = storage.createStore();
+    const { halts, automaticHalts } = openHaltRecord(hostOptions, home, id, cleanups);
     const peers = hostOptions.peers ?? (hostOptions.home === undefined || hostOptions.bus !== undefined ? 'none' : 'machine');
     const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(hostOptions.contracts ?? [])];
     let incarnation = 0;
@@ -243,26 +149,22 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const sharedBus = hostOptions.bus ?? member?.bus;
     const base = sharedBus ?? inProcessBus({ now: () => clock.now(), onUndelivered });
     const bus = hostOptions.overlay?.wrap(base) ?? base;
-    const index = new LazyIndex(() => {
-      const { records } = readStore(path);
-      return keys === null ? records : decryptSegmentRecords(records, keys, tableSegment);
-    });
+    const index = storage.createIndex();
     cleanups.push(() => index.close());
     const halt = haltPort({ register: halts, clock });
     const scopes = [...ownScopes(realm, name, hostOptions.label), ...(hostOptions.scopes ?? [])];
     const hostHalts = new HostHalts();
     const agentDirectory = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
-    const isEncryptedHost = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
     // An encrypted host writes nothing to the log of policy decisions, because the inputs of its decisions are secret.
-    const gate = buildGate(hostOptions, new PolicyFiles(home, !isEncryptedHost), address, contracts, automaticHalts.observe);
+    const gate = buildGate(hostOptions, new PolicyFiles(home, !storage.isEncrypted), address, contracts, automaticHalts.observe);
     let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
     const host: Host = new Host({
       realm,
       host: id,
       rooms,
-      store: store instanceof SqliteStore ? seal(store) : store,
-      ...(isJournaled ? { journal: store } : {}),
+      store: store instanceof SqliteStore ? storage.withEncryption(store) : store,
+      ...(storage.isJournaled ? { journal: store } : {}),
       clock,
       bus,
       ...(agentDirectory === null ? {} : { directory: agentDirectory }),
@@ -277,11 +179,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       gate: hostOptions.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
       observe: automaticHalts.observe,
-      // `witnessed` reads a dead letter's ledger entry, so that the host can detect a letter that was tampered with. Only an
-      // unencrypted local store gets it. Encryption already detects tampering, and encrypted entries cannot be read here.
-      ...(keys === null && hostOptions.seal === undefined && backend === undefined
-        ? { witnessed: deadLetterEntries(path) as (letter: string) => Json }
-        : {}),
+      ...storage.deadLetterWitness(),
       scopes,
       // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
       // connections has no signature. It is only checked against the limits of the wire format, except the limit on total size.
@@ -328,23 +226,13 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     reportUndelivered = (envelope, refusal) => host.undelivered(envelope, refusal);
     member?.members.follow((fact) => host.learnKey(fact));
     const actors = rooms.map((make) => make().name);
-    const anActor = is.oneOf(HOST_ACTOR, ...actors);
-    const withActor = <T>(method: string, actor: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
-      calls.run<T>((resolve, reject) => {
-        checkArgument(method, 'room', actor, anActor);
-        call(resolve, reject);
-      });
     // Apply and acknowledge halts. A caller that supplies its own halt record does that itself.
     if (hostOptions.halts === undefined) {
       const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(hostOptions.activityScopes ?? [])];
       const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
       cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
     }
-    const hostApi: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
-      address,
-      say: (contract, data, more) => calls.say(contract, data, more),
-      ask: (actor, question) => withActor('ask', actor, (resolve, reject) => host.query(actor, question, resolve, reject)),
-    };
+    const hostApi = actorMethods(host, calls, address, actors);
     const alerts = new HostAlerts({
       metrics,
       contracts: contracts(),
@@ -352,15 +240,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       // Whether the bus's transport is down.
       isAway: () => bus.isAway === true,
       clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
-      /** Counts the processes that have not acknowledged a halt in time. */
-      silent() {
-        try {
-          return countSilentHosts(halts, Date.now());
-        } catch (error) {
-          if (!(error instanceof HaltRecordError)) throw error;
-          return 0; // an unreadable halt record already blocks all work, and is reported separately
-        }
-      },
+      silent: () => countUnacknowledged(halts),
       say(alert) {
         onAlert(alert);
         void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
@@ -368,18 +248,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     });
     cleanups.push(() => alerts.close());
     reportStorageFailure = (error) => alerts.storeFailed(error);
-    // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does the pruning, and the host only
-    // records it in its ledger.
-    const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? hostOptions.retention : undefined);
-    cleanups.push(() => pruner.close());
-    // Retention also applies to the log of policy decisions. A standalone host passes its id as `decider`, and so expires only
-    // its own decisions. A cluster node expires the whole log, which includes the decisions of partitions that have moved to
-    // other nodes.
-    const decider = backend === undefined ? hostId(realm, name) : undefined;
-    if (hostOptions.retention !== undefined)
-      cleanups.push(
-        keepExpiring('the policy log', hostOptions.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
-      );
+    const pruner = startRetention(hostOptions, host, home, path, cleanups);
     if (hostOptions.home !== undefined) {
       // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
       // closed.
@@ -404,8 +273,6 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     cleanups.push(() => bus.detach(address));
     cleanups.push(() => hostOptions.overlay?.close());
     bus.join(address, allHosts(realm));
-    const rejectNoPeers = (): Promise<never> =>
-      Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
     let closing: Promise<void> | null = null;
     return {
       ...hostApi,
@@ -415,20 +282,10 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge));
       },
       find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
-      read: (actor, query) => withActor('read', actor, (resolve, reject) => host.read(actor, query, resolve, reject)),
       bus,
       register: member?.register ?? null,
       directory: agentDirectory,
-      async adopt(agent, left) {
-        checkArgument('adopt', 'agent', agent, anAgent);
-        checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
-        return ownership?.adopt(agent, left ?? null) ?? rejectNoPeers();
-      },
-      async release(agent) {
-        checkArgument('release', 'agent', agent, anAgent);
-        member?.stopSpeakingFor(agent);
-        return ownership?.release(agent) ?? rejectNoPeers();
-      },
+      ...ownershipMethods(ownership, member, address),
       get alerts() {
         return alerts.firing;
       },
@@ -448,6 +305,119 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       throw new StorageError(`${owner} cannot open: ${errorMessage(error)}`, { cause: error });
     throw error;
   }
+}
+
+function checkRequired({ realm, name, rooms }: HostOptions): void {
+  // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
+  if (!isToken(realm) || typeof name !== 'string' || name === '')
+    throw new CannotStart(
+      `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
+    );
+  checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
+}
+
+/** Returns the given state directory, or creates a temporary one. */
+function chooseHome(options: HostOptions, cleanups: Cleanups): string {
+  if (options.nats !== undefined && (options.home === undefined || options.peers === 'none' || options.bus !== undefined))
+    throw new CannotStart(
+      '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
+    );
+  const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
+  if (options.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
+  return home;
+}
+
+function openHaltRecord(
+  options: HostOptions,
+  home: string,
+  id: string,
+  cleanups: Cleanups,
+): { halts: HaltRecord; automaticHalts: AutomaticHalts } {
+  const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
+  // Open the halt record, the shared log of halt orders. A new record trusts this directory's key, so that an automatic halt
+  // can be signed before any operator has used the record.
+  const halts = options.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
+  if (options.halts === undefined) cleanups.push(() => halts.close());
+  const automaticHalts = new AutomaticHalts({
+    register: halts,
+    operator: openOperatorKey,
+    scope: options.scopes?.[0] ?? `host/${id}`,
+  });
+  return { halts, automaticHalts };
+}
+
+/** Counts the processes that have not acknowledged a halt in time. */
+function countUnacknowledged(halts: HaltRecord): number {
+  try {
+    return countSilentHosts(halts, Date.now());
+  } catch (error) {
+    if (!(error instanceof HaltRecordError)) throw error;
+    return 0; // an unreadable halt record already blocks all work, and is reported separately
+  }
+}
+
+function startRetention(
+  options: HostOptions,
+  host: Host,
+  home: string,
+  path: string,
+  cleanups: Cleanups,
+): ReturnType<typeof hostPruner> {
+  const { realm, name, backend } = options;
+  // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does the pruning, and the host only
+  // records it in its ledger.
+  const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? options.retention : undefined);
+  cleanups.push(() => pruner.close());
+  // Retention also applies to the log of policy decisions. A standalone host passes its id as `decider`, and so expires only
+  // its own decisions. A cluster node expires the whole log, which includes the decisions of partitions that have moved to
+  // other nodes.
+  const decider = backend === undefined ? hostId(realm, name) : undefined;
+  if (options.retention !== undefined)
+    cleanups.push(
+      keepExpiring('the policy log', options.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
+    );
+  return pruner;
+}
+
+function actorMethods(
+  host: Host,
+  calls: HostCalls,
+  address: string,
+  actors: readonly string[],
+): Pick<OpenHost, 'address' | 'say' | 'ask' | 'read'> {
+  const anActor = is.oneOf(HOST_ACTOR, ...actors);
+  const withActor = <T>(method: string, actor: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
+    calls.run<T>((resolve, reject) => {
+      checkArgument(method, 'room', actor, anActor);
+      call(resolve, reject);
+    });
+  return {
+    address,
+    say: (contract, data, more) => calls.say(contract, data, more),
+    ask: (actor, question) => withActor('ask', actor, (resolve, reject) => host.query(actor, question, resolve, reject)),
+    read: (actor, query) => withActor('read', actor, (resolve, reject) => host.read(actor, query, resolve, reject)),
+  };
+}
+
+function ownershipMethods(
+  ownership: AgentOwnership | null,
+  member: Member | null,
+  address: string,
+): Pick<OpenHost, 'adopt' | 'release'> {
+  const rejectNoPeers = (): Promise<never> =>
+    Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
+  return {
+    async adopt(agent, left) {
+      checkArgument('adopt', 'agent', agent, anAgent);
+      checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
+      return ownership?.adopt(agent, left ?? null) ?? rejectNoPeers();
+    },
+    async release(agent) {
+      checkArgument('release', 'agent', agent, anAgent);
+      member?.stopSpeakingFor(agent);
+      return ownership?.release(agent) ?? rejectNoPeers();
+    },
+  };
 }
 
 /** Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the message is offered again. */
@@ -503,42 +473,4 @@ function buildGate(
   const opened = openActiveGate(files, own, contracts, onViolation);
   if (!opened.ok) throw new CannotStart(opened.problem);
   return opened.value;
-}
-
-/**
- * The search index of a host's records. Most hosts are never searched, so it is built on the first search and updated from then
- * on.
- */
-class LazyIndex {
-  readonly #stored: () => readonly StoredWrite[];
-  #index: SqliteQuery | null = null;
-
-  constructor(stored: () => readonly StoredWrite[]) {
-    this.#stored = stored;
-  }
-
-  apply(writes: readonly RecordWrite[], loaded: boolean): void {
-    if (!loaded) return this.#index?.apply(writes, false);
-    // `loaded` means that the host has reloaded its state. `writes` then lacks the records that are kept only on disk, so drop
-    // the index and let the next search rebuild it from the store.
-    this.#index?.close();
-    this.#index = null;
-  }
-
-  find(request: QueryRequest): Promise<QueryAnswer> {
-    if (this.#index === null) {
-      this.#index = new SqliteQuery();
-      // The store may already have commits that the host has not reported yet. They will be applied again in order, which gives
-      // the same final state.
-      this.#index.apply(this.#stored(), true);
-    }
-    const index: Query = this.#index;
-    return new Promise((resolve, reject) =>
-      index.find(request, (error, answer) => (answer === null ? reject(error ?? new Error('no answer')) : resolve(answer))),
-    );
-  }
-
-  close(): void {
-    this.#index?.close();
-  }
 }
