@@ -30,7 +30,7 @@ export interface Tenure {
   readonly holder: string;
   /** Where the next ledger entry goes. It advances as commits are added to a group. */
   readonly ledger: LedgerEnd;
-  /** The ledger's Merkle tree. It advances as groups are sealed. */
+  /** The ledger's Merkle tree. It advances as groups are finalized. */
   readonly range: MerkleRange;
 }
 
@@ -45,8 +45,8 @@ type EntryRow = [
 ];
 type JournalRow = [sequence: number, kind: number, inputs: Uint8Array, writes: Uint8Array];
 
-/** The rows of a group that accepts no more commits. "Sealed" does not mean encrypted here. */
-export interface SealedGroup {
+/** The rows of a group that accepts no more commits. */
+export interface FinalizedGroup {
   /** The group's approximate size. */
   readonly bytes: number;
   /**
@@ -76,7 +76,7 @@ export class CommitGroup {
   readonly first: number;
   last: number;
   readonly #tenure: Tenure;
-  /** The commits in the binary form that the SQLite store uses too. `seal` decodes their ledger entries and journal rows. */
+  /** The commits in the binary form that the SQLite store uses too. `finalize` decodes their ledger entries and journal rows. */
   readonly #packet: Packet;
   /** The last write of each record, because one statement may not change a row twice. */
   readonly #writes = new Map<string, RecordWrite>();
@@ -121,7 +121,7 @@ export class CommitGroup {
    * Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. A compressed
    * journal row is stored in `inputs`, and its `writes` has only the ids of its large values.
    */
-  seal(compresses = false): SealedGroup {
+  finalize(compresses = false): FinalizedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
     const entries = new EntryRows(range);
     const journal: JournalRow[] = [];
@@ -147,12 +147,12 @@ export class CommitGroup {
         if (window !== null) addRow(commit, 1, window, full === null ? writes : EMPTY_BYTES);
       },
     });
-    const puts: SealedGroup['puts'][number][] = [];
+    const puts: FinalizedGroup['puts'][number][] = [];
     const deletions: RecordAddress[] = [];
     for (const { room, table, key, version, value } of this.#writes.values())
       if (value === null) deletions.push([room, table, Buffer.from(key)]);
       else puts.push([room, table, Buffer.from(key), version, Buffer.from(value)]);
-    const fence: SealedGroup['fence'] = [
+    const fence: FinalizedGroup['fence'] = [
       id,
       incarnation,
       holder,
@@ -161,7 +161,7 @@ export class CommitGroup {
       range.size,
       Buffer.from(range.root()),
     ];
-    const values: SealedGroup['values'] = Array.from(this.#values, ([name, value]) => [Buffer.from(name, 'hex'), value]);
+    const values: FinalizedGroup['values'] = Array.from(this.#values, ([name, value]) => [Buffer.from(name, 'hex'), value]);
     return { bytes: this.#bytes, fence, puts, deletions, entries: entries.rows, erased: entries.erased, journal, values };
   }
 }

@@ -9,7 +9,7 @@
  * both have a group in the statement.
  */
 import { byteaArray } from './array-parameter.ts';
-import type { SealedGroup } from './commit-group.ts';
+import type { FinalizedGroup } from './commit-group.ts';
 import type { Queryable } from './database.ts';
 import type { Prepared } from './session.ts';
 
@@ -61,25 +61,25 @@ const COMMIT_LARGE_GROUP: Prepared = { name: 'skein_commit_large_group', text: s
 const COMMIT_LARGE_GROUPS: Prepared = { name: 'skein_commit_large_groups', text: sql(IS_UNLOCKED, STORE_VALUES) };
 
 /** Resolves with whether the group was written. */
-export async function writeGroup(database: Queryable, group: SealedGroup): Promise<boolean> {
+export async function writeGroup(database: Queryable, group: FinalizedGroup): Promise<boolean> {
   return (await database.query(hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP, parameters([group]))).length === 1;
 }
 
 /** Resolves with the groups that were written. */
-export async function writeGroups(database: Queryable, groups: readonly SealedGroup[]): Promise<ReadonlySet<SealedGroup>> {
+export async function writeGroups(database: Queryable, groups: readonly FinalizedGroup[]): Promise<ReadonlySet<FinalizedGroup>> {
   const statement = groups.some(hasValues) ? COMMIT_LARGE_GROUPS : COMMIT_GROUPS;
   return new Set((await database.query<{ n: number }>(statement, parameters(groups))).map(({ n }) => groups[n]!));
 }
 
-function hasValues({ values }: SealedGroup): boolean {
+function hasValues({ values }: FinalizedGroup): boolean {
   return values.length > 0;
 }
 
-function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
+function parameters(groups: readonly FinalizedGroup[]): readonly unknown[] {
   /**
    * Transposes one kind of row into array parameters: first an array with each row's group position, then one array per column.
    */
-  const columns = (selectRows: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
+  const columns = (selectRows: (group: FinalizedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
     const rows = groups.flatMap(selectRows);
     const values = Array.from(types, (type, column) => {
       const cells = rows.map((row) => row[column]);

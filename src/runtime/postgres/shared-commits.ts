@@ -1,13 +1,13 @@
 /**
  * Combines the writes of several hosts that use the same database into one statement, so that they share a transaction and a disk
- * flush. The unit is a commit group (`SealedGroup`): consecutive commits of one host, ready to write. A group is written only if
+ * flush. The unit is a commit group (`FinalizedGroup`): consecutive commits of one host, ready to write. A group is written only if
  * it passes the fencing check, which confirms that no other process has taken over its host.
  *
  * A group that the shared statement does not write is retried alone, so rejected data or a failed check affects only its own
  * host.
  */
 import { StoreError } from '../../core/ports/index.ts';
-import { GROUP_BYTES_MAX, type SealedGroup } from './commit-group.ts';
+import { GROUP_BYTES_MAX, type FinalizedGroup } from './commit-group.ts';
 import { writeGroup, writeGroups } from './commit-statement.ts';
 import type { Queryable } from './database.ts';
 
@@ -15,7 +15,7 @@ const STATEMENTS_MAX = 2; // in flight at once: one flushes to disk while the se
 const STALLED_MS = 50; // a statement that takes longer stops counting towards `STATEMENTS_MAX`
 
 interface Waiting {
-  readonly group: SealedGroup;
+  readonly group: FinalizedGroup;
   readonly resolve: (isWritten: boolean | Promise<boolean>) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -23,7 +23,7 @@ interface Waiting {
 const byDatabase = new WeakMap<Queryable, SharedCommits>();
 
 /** Writes a group together with the waiting groups of other hosts. Resolves with whether it was written, as `writeGroup` does. */
-export function writeShared(database: Queryable, group: SealedGroup): Promise<boolean> {
+export function writeShared(database: Queryable, group: FinalizedGroup): Promise<boolean> {
   let shared = byDatabase.get(database);
   if (shared === undefined) byDatabase.set(database, (shared = new SharedCommits(database)));
   return shared.write(group);
@@ -39,7 +39,7 @@ class SharedCommits {
     this.#database = database;
   }
 
-  write(group: SealedGroup): Promise<boolean> {
+  write(group: FinalizedGroup): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ group, resolve, reject });
       this.#schedule();
@@ -79,7 +79,7 @@ class SharedCommits {
   async #run(batch: readonly Waiting[]): Promise<void> {
     const [first] = batch;
     if (batch.length === 1) return writeGroup(this.#database, first!.group).then(first!.resolve, first!.reject);
-    let written: ReadonlySet<SealedGroup> = new Set();
+    let written: ReadonlySet<FinalizedGroup> = new Set();
     try {
       written = await writeGroups(
         this.#database,

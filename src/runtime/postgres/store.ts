@@ -202,13 +202,13 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
     const { database, compressesJournal } = this.#options;
-    const sealed = group.seal(compressesJournal?.());
-    void vacuumRecords(database, sealed.puts.length + sealed.deletions.length);
+    const finalized = group.finalize(compressesJournal?.());
+    void vacuumRecords(database, finalized.puts.length + finalized.deletions.length);
     // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
     // caused the failure.
     let attempts = 0;
     const attempt = async (): Promise<StoreError | null> =>
-      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed))
+      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, finalized))
         ? null
         : this.#diagnoseUnwritten(tenure, group);
     return retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));

@@ -28,7 +28,7 @@ export async function trialCommit(database: Database): Promise<void> {
     const group = new CommitGroup(tenure, 1);
     const entry = { kind: 'decision', id: '1'.repeat(32) as Id, causation: null, time: Date.now(), body: RECORD.value } as const;
     group.add({ sequence: 1, writes: [RECORD], entries: [entry] }, undefined);
-    await writeGroup(transaction, group.seal());
+    await writeGroup(transaction, group.finalize());
     const [stored] = await readRecords(transaction, tenure.id, { ...RECORD, keys: [RECORD.key] });
     if (stored?.value !== RECORD.value)
       throw new StoreError('failed', `PostgreSQL at ${database.name} did not return a test record as it was written`);

@@ -7,7 +7,7 @@
 import { LETTERS_PAGE } from '../../../core/contracts/host.ts';
 import { compareKeys } from '../../../core/ports/cold-records.ts';
 import { randomUUID } from 'node:crypto';
-import type { host as own } from '../../../core/contracts/index.ts';
+import type { host } from '../../../core/contracts/index.ts';
 import {
   canonicalJson,
   checkArgument,
@@ -75,7 +75,7 @@ export class FleetRouter {
   readonly access: ClusterAccess;
   /** The calls that the fleet's own components use. Unlike `methods`, they do not validate inputs. */
   readonly calls: AgentCalls = {
-    submit: (input) => this.#sender.send(requireInputContract(this.#inputs, input.type), { ...input, isCall: true }),
+    submit: (input) => this.#sender.send(requireInputContract(this.#inputContracts, input.type), { ...input, isCall: true }),
     result: (id, signal) => this.#result(id, signal),
     cancel: (id) => (isId(id) ? this.#cancel(id) : this.methods.cancel(id)),
     status: () => this.methods.status(),
@@ -84,46 +84,47 @@ export class FleetRouter {
   };
   readonly #link: PartitionLink;
   readonly #stopping: AbortSignal;
-  readonly #inputs: ReadonlyMap<string, Contract>;
+  readonly #inputContracts: ReadonlyMap<string, Contract>;
   readonly #sender: Sender;
   /** For the messages that must not wait behind inputs at a full queue. */
-  readonly #bypass: Sender;
+  readonly #prioritySender: Sender;
   readonly #layout: Layout;
   readonly #hasUserAddresses: () => boolean;
   readonly #pollers: ResultPoller[] = [];
-  /** The last signal in flight for each message id, so that the next signal does not overtake it. */
-  readonly #signals = new Map<string, Promise<boolean>>();
+  /** By message id, so that the next signal does not overtake it. */
+  readonly #lastSignalInFlight = new Map<string, Promise<boolean>>();
 
   constructor({ link, layout, plan, claim, stopping, home, hasUserAddresses }: RouterOptions) {
     this.access = clusterAccess(link, layout, namesUsers(plan), hasUserAddresses);
     this.#hasUserAddresses = hasUserAddresses;
     this.#link = link;
     this.#stopping = stopping;
-    this.#inputs = inputContracts(plan);
+    this.#inputContracts = inputContracts(plan);
     this.#sender = new Sender(link, layout, plan.agents, claim);
-    this.#bypass = new Sender(link, layout, plan.agents, claim);
+    this.#prioritySender = new Sender(link, layout, plan.agents, claim);
     this.#layout = layout;
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
       ...messageMethods(this.access, (file) => openSigner(file, home ?? null)),
-      send: (contract: Contract, data: unknown, how?: string | SendOptions) => this.#send(contract, data, how, false),
-      call: async (contract: Contract, data: unknown, how?: string | SendOptions) => {
-        const receipt = await this.#send(contract, data, how, true);
-        return this.#result(calledId(contract.type, receipt, how));
+      send: (contract: Contract, data: unknown, options?: string | SendOptions) => this.#send(contract, data, options, false),
+      call: async (contract: Contract, data: unknown, options?: string | SendOptions) => {
+        const receipt = await this.#send(contract, data, options, true);
+        return this.#result(calledId(contract.type, receipt, options));
       },
       result: (id: string, options?: ResultOptions) =>
         resultWithin(
-          { result: (given, signal) => this.#withResolvedId('result', given, (one) => this.#result(one, signal)) },
+          { result: (given, signal) => this.#withResolvedId('result', given, (resolvedId) => this.#result(resolvedId, signal)) },
           id,
           options,
         ),
       signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
         this.#signal(id, signal, data, key, by),
-      cancel: (id: string, by?: OnBehalf) => this.#withResolvedId('cancel', id, (one) => this.#cancel(one, by?.person)),
+      cancel: (id: string, by?: OnBehalf) =>
+        this.#withResolvedId('cancel', id, (resolvedId) => this.#cancel(resolvedId, by?.person)),
       settled: () => this.#settled(),
-      status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
+      status: async () => mergeStatus(await this.#askAllPartitions<FlowStatus>({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
-      approvals: async () => (await this.#askAll<ApprovalRequest[]>({ op: 'approvals' })).flat(),
+      approvals: async () => (await this.#askAllPartitions<ApprovalRequest[]>({ op: 'approvals' })).flat(),
       deadLetters: (after?: string) => this.#deadLetters(after),
       retry: (letter: string, options?: RetryOptions) => this.#retry(letter, options),
     };
@@ -131,22 +132,22 @@ export class FleetRouter {
   }
 
   /**
-   * Queries the actor `room`. If the question has a message `id`, it goes to that message's home partition, and otherwise to the
+   * Queries an actor. If the question has a message `id`, it goes to that message's home partition, and otherwise to the
    * first partition.
    */
-  async ask(room: string, question: unknown): Promise<unknown> {
+  async ask(actor: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
-    // The rule `anId` returns null for a valid id.
-    return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, {
+    const hasMessageId = anId(id, 'id') === null;
+    return this.#link.request(hasMessageId ? await this.#homePartition(id as string) : 0, {
       op: 'ask',
-      room,
+      room: actor,
       question,
     });
   }
 
-  /** Withdraws the inputs of the user with this hash that this node has yet to deliver. */
-  withdraw(user: string): Promise<void> {
-    return this.#sender.withdraw(user);
+  /** Withdraws the inputs of a user that this node has yet to deliver. */
+  withdraw(userHash: string): Promise<void> {
+    return this.#sender.withdraw(userHash);
   }
 
   /** The committed state of an agent for an ordering key, or null if it has none. */
@@ -158,24 +159,24 @@ export class FleetRouter {
     });
   }
 
-  async #send(given: Contract, data: unknown, how: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
+  async #send(given: Contract, data: unknown, options: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
-    const [, input] = acceptInput(this.#inputs, given, data, how, newId());
-    if (typeof how === 'object' && how.isUserFixed === true && !this.#hasUserAddresses())
+    const [, input] = acceptInput(this.#inputContracts, given, data, options, newId());
+    if (typeof options === 'object' && options.isUserFixed === true && !this.#hasUserAddresses())
       throw notUpgraded('forUser cannot send yet');
-    const contract = requireInputContract(this.#inputs, input.type);
-    const sender = contract.wrapsOutput === true ? this.#bypass : this.#sender;
+    const contract = requireInputContract(this.#inputContracts, input.type);
+    const sender = contract.wrapsOutput === true ? this.#prioritySender : this.#sender;
     const receipt = await sender.send(contract, isCall ? { ...input, isCall } : input);
     if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
     return receipt;
   }
 
-  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. `sender` is the user who sends a signal. */
-  async #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>, sender?: string): Promise<T> {
-    checkArgument(owner, 'id', given, aMessageId);
+  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
+  async #withResolvedId<T>(method: string, given: string, use: (id: string) => Promise<T>, signallingUser?: string): Promise<T> {
+    checkArgument(method, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
-      const id = await findRecipient(this.access, this.access, name, this.#hasUserAddresses() ? sender : undefined);
+      const id = await findRecipient(this.access, this.access, name, this.#hasUserAddresses() ? signallingUser : undefined);
       return id === name ? null : id;
     };
     return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));
@@ -212,25 +213,35 @@ export class FleetRouter {
     checkArgument('signal', 'key', key, is.string);
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
-    const user = givenUser ?? signalSender(signal, data, this.#inputs.values());
+    const user = givenUser ?? signalSender(signal, data, this.#inputContracts.values());
     const send = (): Promise<boolean> =>
       this.#withResolvedId(
         'signal',
         id,
-        (own) => this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person, user, isUserFixed }),
+        (resolvedId) =>
+          this.#sendWhereUnfinished(resolvedId, {
+            op: 'signal',
+            id: resolvedId,
+            name,
+            data: value,
+            key,
+            person,
+            user,
+            isUserFixed,
+          }),
         user,
       );
-    const sent = this.#signals.get(id)?.then(send, send) ?? send();
-    this.#signals.set(id, sent);
+    const sent = this.#lastSignalInFlight.get(id)?.then(send, send) ?? send();
+    this.#lastSignalInFlight.set(id, sent);
     try {
       return await sent;
     } finally {
-      if (this.#signals.get(id) === sent) this.#signals.delete(id);
+      if (this.#lastSignalInFlight.get(id) === sent) this.#lastSignalInFlight.delete(id);
     }
   }
 
   async #cancel(id: string, person?: string): Promise<boolean> {
-    return this.#sendWhereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
+    return this.#sendWhereUnfinished(id, { op: 'cancel', id, key: randomUUID(), person });
   }
 
   /**
@@ -238,16 +249,17 @@ export class FleetRouter {
    * partition is tried first, since it forwards the request to wherever an input is handled. The others are tried because a
    * retried dead letter, or a message that a handler emitted, can be in any partition.
    */
-  async #sendWhereOpen(id: string, request: PartitionRequest): Promise<boolean> {
+  async #sendWhereUnfinished(id: string, request: PartitionRequest): Promise<boolean> {
     const home = await this.#homePartition(id);
     // A partition writes a signal to its journal even if it rejects it. If the fleet spans regions, first ask whether the
     // partition would accept the signal, so that its data stays out of other regions.
-    const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
+    const isCrossRegionSignal =
+      request.op === 'signal' && this.#link.all.some((partition) => this.#link.crossesRegions(0, partition));
     const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'takes-signal', id } } as const;
-    for (const partition of [home, ...this.#link.all.filter((one) => one !== home)]) {
+    for (const partition of [home, ...this.#link.all.filter((other) => other !== home)]) {
       const ask = (asked: PartitionRequest): Promise<boolean | null> =>
         partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
-      if ((!asksFirst || (await ask(question)) !== false) && (await ask(request)) === true) return true;
+      if ((!isCrossRegionSignal || (await ask(question)) !== false) && (await ask(request)) === true) return true;
     }
     return false;
   }
@@ -259,16 +271,18 @@ export class FleetRouter {
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
       const received = (
-        await Promise.all(this.#link.all.map((one) => this.#link.requestUntilAnswered<number>(one, { op: 'settled' })))
+        await Promise.all(
+          this.#link.all.map((partition) => this.#link.requestUntilAnswered<number>(partition, { op: 'settled' })),
+        )
       ).join();
       if (received === before) return;
       before = received;
     }
   }
 
-  async #deadLetters(after: string | undefined): Promise<own.DeadLetter[]> {
+  async #deadLetters(after: string | undefined): Promise<host.DeadLetter[]> {
     checkArgument('deadLetters', 'after', after, is.optional(is.text));
-    const letters = (await this.#askAll<own.DeadLetter[]>({ op: 'dead-letters', after })).flat();
+    const letters = (await this.#askAllPartitions<host.DeadLetter[]>({ op: 'dead-letters', after })).flat();
     // A node of an earlier release ignores `after`.
     if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0))
       throw notUpgraded('dead letters cannot be read in pages yet');
@@ -280,8 +294,8 @@ export class FleetRouter {
     const from = acceptRetryOptions(options);
     const request = { op: 'retry', letter, key: randomUUID(), options: from === undefined ? undefined : options } as const;
     // Ask every partition, since any of them may have the dead letter. One success is enough.
-    const answers = await Promise.allSettled(this.#link.all.map((one) => this.#link.request(one, request)));
-    const errors = answers.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
+    const answers = await Promise.allSettled(this.#link.all.map((partition) => this.#link.request(partition, request)));
+    const errors = answers.flatMap((answer) => (answer.status === 'rejected' ? [answer.reason as unknown] : []));
     if (errors.length < answers.length) return;
     throw errors.find((error) => !isNotFound(error)) ?? errors[0];
   }
@@ -323,10 +337,10 @@ export class FleetRouter {
 
   /** Waits until the output log has the outputs of every handler that completed before the call. */
   async #flushOutputs(): Promise<void> {
-    await this.#askAll({ op: 'flush-outputs' });
+    await this.#askAllPartitions({ op: 'flush-outputs' });
   }
 
-  #askAll<T>(request: PartitionRequest): Promise<T[]> {
+  #askAllPartitions<T>(request: PartitionRequest): Promise<T[]> {
     return Promise.all(this.#link.all.map((partition) => this.#link.request<T>(partition, request)));
   }
 

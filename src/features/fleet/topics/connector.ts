@@ -2,13 +2,13 @@
 import type { ConnectorMonitor, ConnectorStatus } from '../monitoring/vitals.ts';
 import { Measurement } from '../monitoring/measurement.ts';
 import { connectorName, placeOf } from '../names.ts';
-import type { Transfer } from './transfer.ts';
+import type { ConnectionContext } from './transfer.ts';
 import type { Source } from './types.ts';
 
 type Identity = Pick<ConnectorStatus, 'name' | 'role' | 'topic'>;
 
 export interface Runner {
-  run(transfer: Transfer): Promise<void>;
+  run(connection: ConnectionContext): Promise<void>;
   /** The number of records that wait to be transferred, or null if that is unknown. */
   progress(): Promise<{ lag: number | null }>;
 }

@@ -54,7 +54,7 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
     if (mark === undefined && savedStart !== undefined) await log.acknowledge(markName, encodeMark((mark = savedStart)));
     const page = await log.read(position.next - 1, true, signal);
     // Read again after a halt, during which outputs may have been erased.
-    if (page.length > 0 && (await session.unhalted())) continue;
+    if (page.length > 0 && (await session.waitWhileHalted())) continue;
     // A quick restart of the other fleet does not end this session, and it may have been restored meanwhile.
     if ((await log.start(name, undefined)) + 1 < position.next) return;
     if (page.length === 0) {

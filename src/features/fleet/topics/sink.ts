@@ -16,7 +16,7 @@ import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
 import { RefusedOutput, type RefusedOutputData } from './refused-output.ts';
-import type { Transfer } from './transfer.ts';
+import type { ConnectionContext } from './transfer.ts';
 import type { Partitioner, Publish, Session, Sink, SinkRecord } from './types.ts';
 
 /** A sink, across its connections. */
@@ -44,30 +44,35 @@ export class SinkRunner {
     return { lag: next === undefined ? 0 : Math.max(0, last + 1 - next.number) };
   }
 
-  async run(transfer: Transfer): Promise<void> {
-    const [sink, { name, signal }, { log }] = [this.#sink, transfer, this.#fleet];
-    if ('kafka' in sink) this.#partitioner ??= await choosePartitioner(sink, transfer);
+  async run(connection: ConnectionContext): Promise<void> {
+    const [sink, { name, signal }, { log }] = [this.#sink, connection, this.#fleet];
+    if ('kafka' in sink) this.#partitioner ??= await choosePartitioner(sink, connection);
     let cursor = await log.start(name, undefined);
-    const publish = await openPublisher(sink, transfer, this.#partitioner);
+    const publish = await openPublisher(sink, connection, this.#partitioner);
     while (!signal.aborted) {
       for (const number of this.#finished) if (number <= cursor) this.#finished.delete(number);
       const page = await log.read(cursor, true, signal);
       // Read again after a halt, during which outputs may have been erased.
-      if (page.length > 0 && (await transfer.unhalted())) continue;
-      if (page.length > 0) await this.#publishPage(page, cursor, publish, transfer);
+      if (page.length > 0 && (await connection.waitWhileHalted())) continue;
+      if (page.length > 0) await this.#publishPage(page, cursor, publish, connection);
       cursor = page.at(-1)?.number ?? cursor;
-      transfer.onHealthy();
+      connection.onHealthy();
     }
   }
 
-  async #publishPage(page: readonly LoggedOutput[], cursor: number, publish: Publish, transfer: Transfer): Promise<void> {
-    const [{ contract }, { name, label }] = [this.#sink, transfer];
+  async #publishPage(
+    page: readonly LoggedOutput[],
+    cursor: number,
+    publish: Publish,
+    connection: ConnectionContext,
+  ): Promise<void> {
+    const [{ contract }, { name, label }] = [this.#sink, connection];
     // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink, or in Skein 0.3.0.
     for (const [i, { number, follows = number - 1 }] of page.entries()) {
       const first = (page[i - 1]?.number ?? cursor) + 1;
       if (first > follows) continue;
       const problem = `${label} has a gap: outputs ${first} to ${follows} were deleted before they were published`;
-      await this.#storeLetter(`gap/${name}/${sha256Hex(problem)}`, { sink: name, problem }, transfer);
+      await this.#storeLetter(`gap/${name}/${sha256Hex(problem)}`, { sink: name, problem }, connection);
     }
     const isOpen = ({ number, message }: LoggedOutput): boolean => message.type === contract.type && !this.#finished.has(number);
     const open = new Map(page.filter(isOpen).map((output) => [output.message.id as string, output]));
@@ -85,7 +90,7 @@ export class SinkRunner {
             // The broker's answer may take long, and the letter must not bring back an output that was erased meanwhile.
             const store = async (): Promise<void> => {
               const [stored] = await this.#fleet.methods.outputs(number - 1, 1);
-              if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
+              if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, connection, message);
             };
             await (message.user === undefined
               ? store()
@@ -105,7 +110,7 @@ export class SinkRunner {
   async #storeLetter(
     key: string,
     letter: RefusedOutputData,
-    { warn }: Transfer,
+    { warn }: ConnectionContext,
     output?: LoggedOutput['message'],
   ): Promise<void> {
     if (this.#fleet.hasOlderSinks?.() === true)

@@ -20,7 +20,7 @@ import { readJetStream } from './jetstream-source.ts';
 import { readKafka } from './kafka-source.ts';
 import { Positions } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
-import type { Transfer } from './transfer.ts';
+import type { ConnectionContext } from './transfer.ts';
 import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
 import { deriveWorkId } from '../../flow/work-ids.ts';
 
@@ -46,25 +46,25 @@ export class SourceRunner {
     return { lag: await unlessAborted(this.#lag.measure(), AbortSignal.timeout(LAG_TIMEOUT_MS)).catch(() => null) };
   }
 
-  async run(transfer: Transfer): Promise<void> {
+  async run(connection: ConnectionContext): Promise<void> {
     const source = this.#source;
     // A stream has one sequence for all its subjects, so its position still holds if the source's subject changes.
-    const positions = await Positions.load(transfer.fleet, `${transfer.name} ${'nats' in source ? 'nats' : placeOf(source)}`);
-    const erased = new ErasedUsers(source.contract, transfer.fleet.directory);
-    const prepare = createSender(source, transfer, positions, erased);
+    const positions = await Positions.load(connection.fleet, `${connection.name} ${'nats' in source ? 'nats' : placeOf(source)}`);
+    const erased = new ErasedUsers(source.contract, connection.fleet.directory);
+    const prepare = createSender(source, connection, positions, erased);
     const session: SourceSession = {
-      ...transfer,
+      ...connection,
       positions,
-      reportGap: gapReporter(source, transfer),
-      measureLag: (measure) => void (transfer.signal.aborted || (this.#lag = { measure, signal: transfer.signal })),
+      reportGap: gapReporter(source, connection),
+      measureLag: (measure) => void (connection.signal.aborted || (this.#lag = { measure, signal: connection.signal })),
       deliver: async (records, after) => {
         const readAt = Date.now();
-        if (records.length > 0) await waitForBudget(transfer);
-        await transfer.unhalted();
+        if (records.length > 0) await waitForBudget(connection);
+        await connection.waitWhileHalted();
         const sends: (Send | null)[] = [];
         for (const record of records) sends.push(await prepare(record, readAt));
         // Decoding may have taken a while. The sends then start in one turn of the event loop, which keeps their order.
-        if (hasDecoder(source)) await transfer.unhalted();
+        if (hasDecoder(source)) await connection.waitWhileHalted();
         erased.refresh();
         const receipts = await Promise.all(sends.flatMap((send) => (send === null ? [] : [send()])));
         await positions.save(after);
@@ -80,7 +80,7 @@ export class SourceRunner {
  * A handler that waits for a budget is suspended, and so does not fill its queue. A source would go on until it had moved its
  * whole topic into the fleet, so it waits while an agent has a queue's length of such handlers.
  */
-async function waitForBudget({ definition: { agents, hasBudget }, fleet, signal }: Transfer): Promise<void> {
+async function waitForBudget({ definition: { agents, hasBudget }, fleet, signal }: ConnectionContext): Promise<void> {
   if (!hasBudget && agents.every(({ plan }) => (plan.budget ?? plan.perKey?.budget) === undefined)) return;
   const limits = new Map(agents.map(({ plan }) => [plan.name, plan.waitingMax]));
   const isFull = ({ name, awaitingBudget = 0 }: AgentStatus): boolean => awaitingBudget >= (limits.get(name) ?? Infinity);
@@ -93,7 +93,7 @@ type Send = () => Promise<unknown>;
 /** Returns a function that decodes a record, and resolves with the function that sends it, or with null if it is skipped. */
 function createSender(
   source: Source,
-  { name, label, definition, fleet }: Transfer,
+  { name, label, definition, fleet }: ConnectionContext,
   positions: Positions,
   erased: ErasedUsers,
 ): (record: TopicRecord, readAt: number) => Promise<Send | null> {
@@ -156,10 +156,10 @@ function copyForRetry(source: Source, raw: RawRecord, error: unknown): { text: s
 }
 
 /** Returns a function that reports a gap as a dead letter, by sending an `InvalidRecord` without text. */
-function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn }: Transfer): ReportGap {
+function gapReporter({ contract }: Source, { name, label, fleet, waitWhileHalted, warn }: ConnectionContext): ReportGap {
   return async (what) => {
     const problem = `${label} has a gap: ${what}`;
-    await unhalted();
+    await waitWhileHalted();
     await fleet.methods.send(
       InvalidRecord,
       { type: contract.type, problem, text: '' },

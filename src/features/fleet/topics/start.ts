@@ -15,7 +15,7 @@ import { Connector, identify, monitorConnectors } from './connector.ts';
 import { loadKafka } from './kafka.ts';
 import { SinkRunner } from './sink.ts';
 import { SourceRunner } from './source.ts';
-import type { Transfer } from './transfer.ts';
+import type { ConnectionContext } from './transfer.ts';
 
 const POLL_MS = 250;
 const RETRY_MS_MAX = 5_000;
@@ -87,7 +87,7 @@ async function runSession(
   connector: Connector,
   context: BackendContext,
   fleet: StartedFleet,
-  health: Pick<Transfer, 'onHealthy' | 'onFailing'>,
+  health: Pick<ConnectionContext, 'onHealthy' | 'onFailing'>,
 ): Promise<void> {
   const { definition, how, stopping } = context;
   const [{ name }, { label, runner }] = [connector.identity, connector];
@@ -105,7 +105,7 @@ async function runSession(
     }
     return hasWaited;
   };
-  const defer: Transfer['defer'] = (close) => {
+  const defer: ConnectionContext['defer'] = (close) => {
     const closeIgnoringErrors = (): void => void close().catch(() => {}); // the connection may be broken already
     if (signal.aborted) closeIgnoringErrors();
     signal.throwIfAborted();
@@ -117,9 +117,8 @@ async function runSession(
     // Work that outlasts this connection says nothing about the next.
     const onHealthy = (): void => (signal.aborted ? undefined : health.onHealthy());
     const onFailing = (error: Error): void => (signal.aborted ? undefined : health.onFailing(error));
-    const unhalted = waitWhileHalted;
-    const transfer = { name, label, definition, how, fleet, signal, onHealthy, onFailing, fail, unhalted, defer, warn };
-    await unlessAborted(Promise.race([runner.run(transfer), failed]), signal);
+    const connection = { name, label, definition, how, fleet, signal, onHealthy, onFailing, fail, waitWhileHalted, defer, warn };
+    await unlessAborted(Promise.race([runner.run(connection), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

@@ -2,11 +2,11 @@
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import type { Session } from './types.ts';
 
-/** What one connection (`Session`) of a source or sink needs. `how` has the options with which the fleet was opened. */
-export interface Transfer extends Session, Pick<BackendContext, 'definition' | 'how'> {
+/** `how` has the options with which the fleet was opened. */
+export interface ConnectionContext extends Session, Pick<BackendContext, 'definition' | 'how'> {
   readonly label: string;
   readonly fleet: StartedFleet;
   readonly warn: (detail: string) => void;
-  /** Resolves once no halt covers the fleet, with whether it had to wait. Rejects if the session has ended. */
-  readonly unhalted: () => Promise<boolean>;
+  /** Resolves once no halt covers the fleet, with whether it had to wait. Rejects if the connection has ended. */
+  readonly waitWhileHalted: () => Promise<boolean>;
 }

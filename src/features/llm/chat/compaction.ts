@@ -1,6 +1,8 @@
 /**
  * Decides when a chat's history is compacted: when it exceeds `maxHistoryTokens`, when the provider rejects a prompt as too long,
  * and when it outgrows the stored state. Only the model's history changes. The page and the audit read the turns' streams and steps.
+ *
+ * Some providers do not say why a request is invalid. A *trial* is one shorter prompt, sent to find out whether length was why.
  */
 import { InvalidOptionError, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
@@ -19,13 +21,12 @@ const FILE_TYPES: ReadonlySet<unknown> = new Set(['file', 'image', 'audio', 'inp
 const REJECTIONS_MAX = 12;
 /** The codes for a prompt that is too long: OpenAI's, which many compatible servers share, and that of llama.cpp. */
 const TOO_LONG_CODES: ReadonlySet<unknown> = new Set(['context_length_exceeded', 'exceed_context_size_error']);
-const CONTENT_TOO_LARGE = 413;
+const CONTENT_TOO_LARGE_STATUS = 413;
 /** Other providers report a prompt that is too long like any invalid request, and give the reason only in words. */
-const INVALID_REQUEST: ReadonlySet<unknown> = new Set([400, 422]);
+const INVALID_REQUEST_STATUSES: ReadonlySet<unknown> = new Set([400, 422]);
 /** A turn has one trial, so it has to fit a common context even if the history is many times larger, as after an import. */
 const TRIAL_TOKENS_MAX = 128_000;
-/** After a rejected trial, the next turn tries this share of it. */
-const NEXT_TRIAL_SHARE = 0.25;
+const SHARE_OF_REJECTED_TRIAL = 0.25;
 
 /** The second argument of a `CompactionRule`. */
 export interface CompactionContext<Item> extends SizeLimit<Item> {
@@ -59,10 +60,10 @@ export class Compaction<Item> {
   hasCompacted = false;
   readonly #ctx: AgentContext;
   readonly #format: HistoryFormat<Item>;
-  readonly #rule: CompactionRule<Item> | undefined;
-  readonly #trials: RejectedTrials;
+  readonly #customRule: CompactionRule<Item> | undefined;
+  readonly #rejectedTrials: RejectedTrials;
   #maxTokens: number;
-  #wasRejected = false;
+  #hasFoundProviderLimit = false;
 
   constructor(
     ctx: AgentContext,
@@ -70,73 +71,82 @@ export class Compaction<Item> {
     { maxHistoryTokens, compact }: CompactionOptions<Item>,
     trials: RejectedTrials,
   ) {
-    this.#trials = trials;
+    this.#rejectedTrials = trials;
     this.#ctx = ctx;
     this.#format = format;
-    this.#rule = compact;
+    this.#customRule = compact;
     this.#maxTokens = maxHistoryTokens ?? Infinity;
   }
 
   /** Returns the same number of turns, within the limit on tokens. */
   forPrompt(turns: Item[][]): Promise<Item[][]> {
-    return this.#fit(turns, { size: estimateTokens, maxSize: this.#maxTokens });
+    return this.#compactToLimit(turns, { size: estimateTokens, maxSize: this.#maxTokens });
   }
 
   /** Returns the same number of turns, which can be stored whatever the user's rule does. */
   async forState(given: Item[][]): Promise<Item[][]> {
     const limit = { size: countBytes, maxSize: STATE_BYTES_MAX };
     const fits = (turns: Item[][]): boolean => countBytes(turns) <= STATE_BYTES_MAX;
-    const history = this.#wasRejected ? await this.forPrompt(given) : given;
+    const history = this.#hasFoundProviderLimit ? await this.forPrompt(given) : given;
     if (fits(history)) return history;
-    const byRule = await this.#fit(history, limit);
-    if (fits(byRule)) return byRule;
+    const compacted = await this.#compactToLimit(history, limit);
+    if (fits(compacted)) return compacted;
     // The newest turn may be too large by itself. An empty turn after it lets the default rule shorten it like any other.
-    return compactTurns([...byRule, []], limit, this.#format).slice(0, -1);
+    return compactTurns([...compacted, []], limit, this.#format).slice(0, -1);
   }
 
   /** Sends a prompt within the limit. Each time the provider rejects it as too long, the limit falls below its size. */
-  async callModel<R>(whole: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
-    let prompt = await this.#fitPrompt(whole);
+  async callModel<R>(fullPrompt: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
+    let prompt = await this.#fitPrompt(fullPrompt);
     /* oxlint-disable no-await-in-loop -- one attempt after another */
     for (let rejections = 1; ; rejections++)
       try {
         return await send(prompt);
       } catch (error) {
         if (rejections === REJECTIONS_MAX) throw error;
-        if (!isTooLong(error)) return await this.#tryShorter(error, whole, prompt, send);
-        this.#maxTokens = limitBelow(prompt);
-        this.#wasRejected = true;
-        const shorter = await this.#fitPrompt(whole);
+        if (!isTooLong(error)) return await this.#sendShorterTrial(error, fullPrompt, prompt, send);
+        this.#maxTokens = tokenLimitBelow(prompt);
+        this.#hasFoundProviderLimit = true;
+        const shorter = await this.#fitPrompt(fullPrompt);
         if (estimateTokens(shorter) >= estimateTokens(prompt)) throw error;
         prompt = shorter;
       }
     /* oxlint-enable no-await-in-loop */
   }
 
-  /** Finds out with one shorter prompt whether a request was invalid for its length. If not, the history stays as it was. */
-  async #tryShorter<R>(error: unknown, whole: Item[], rejected: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
+  /** If the trial is rejected too, the history stays as it was. */
+  async #sendShorterTrial<R>(
+    error: unknown,
+    fullPrompt: Item[],
+    rejected: Item[],
+    send: (prompt: Item[]) => Promise<R>,
+  ): Promise<R> {
     if (!isInvalidRequest(error) || !this.#ctx.patched('skein: try a shorter prompt')) throw error;
-    if (this.#rule === undefined && rejected.filter((item) => !hasRole(item, 'system')).length === 1) throw error;
+    if (this.#customRule === undefined && rejected.filter((item) => !hasRole(item, 'system')).length === 1) throw error;
     const limit = await this.#ctx.step('history limit', async () =>
-      Math.min(limitBelow(rejected), TRIAL_TOKENS_MAX, Math.ceil(NEXT_TRIAL_SHARE * (await this.#trials.lowest()))),
+      Math.min(
+        tokenLimitBelow(rejected),
+        TRIAL_TOKENS_MAX,
+        Math.ceil(SHARE_OF_REJECTED_TRIAL * (await this.#rejectedTrials.lowest())),
+      ),
     );
     // If the new message is too long by itself, the trial says nothing about the history.
-    const isTelling = estimateTokens(rejected.filter((item) => hasRole(item, 'user')).slice(-1)) < limit;
+    const newMessageFits = estimateTokens(rejected.filter((item) => hasRole(item, 'user')).slice(-1)) < limit;
     const before = { maxTokens: this.#maxTokens, hasCompacted: this.hasCompacted };
     try {
       this.#maxTokens = limit;
-      const shorter = await this.#fitPrompt(whole);
+      const shorter = await this.#fitPrompt(fullPrompt);
       if (estimateTokens(shorter) >= estimateTokens(rejected)) throw error;
       const response = await send(shorter);
-      this.#wasRejected = true;
+      this.#hasFoundProviderLimit = true;
       return response;
     } catch (trialError) {
       this.#maxTokens = before.maxTokens;
       this.hasCompacted = before.hasCompacted;
       if (!isInvalidRequest(trialError)) throw trialError;
     }
-    await this.#failUntilRetried(error, isTelling ? limit : undefined);
-    return this.callModel(whole, send);
+    await this.#failUntilRetried(error, newMessageFits ? limit : undefined);
+    return this.callModel(fullPrompt, send);
   }
 
   /**
@@ -144,14 +154,14 @@ export class Compaction<Item> {
    * the trial: after the cause is fixed, that would succeed and shorten a history that fits.
    */
   async #failUntilRetried(error: unknown, rejectedLimit: number | undefined): Promise<void> {
-    let isFirstRun = false;
+    let isBeforeRetry = false;
     await this.#ctx.step('keep history', () => {
-      isFirstRun = true;
-      if (rejectedLimit !== undefined) this.#trials.add(rejectedLimit);
+      isBeforeRetry = true;
+      if (rejectedLimit !== undefined) this.#rejectedTrials.add(rejectedLimit);
     });
     try {
       await this.#ctx.step('model rejected', () => {
-        if (isFirstRun) throw failedCall(error, false);
+        if (isBeforeRetry) throw failedCall(error, false);
       });
     } catch (failure) {
       throw restoreFailure(failure, {}).thrown;
@@ -160,21 +170,21 @@ export class Compaction<Item> {
 
   async #fitPrompt(prompt: Item[]): Promise<Item[]> {
     if (this.#maxTokens === Infinity) return prompt;
-    const start = prompt.findIndex((item) => !hasRole(item, 'system'));
+    const historyStart = prompt.findIndex((item) => !hasRole(item, 'system'));
     const turns: Item[][] = [];
-    for (const item of prompt.slice(start))
+    for (const item of prompt.slice(historyStart))
       if (turns.length === 0 || hasRole(item, 'user')) turns.push([item]);
       else turns.at(-1)!.push(item);
-    return [...prompt.slice(0, start), ...(await this.forPrompt(turns)).flat()];
+    return [...prompt.slice(0, historyStart), ...(await this.forPrompt(turns)).flat()];
   }
 
-  async #fit(turns: Item[][], limit: SizeLimit<Item>): Promise<Item[][]> {
+  async #compactToLimit(turns: Item[][], limit: SizeLimit<Item>): Promise<Item[][]> {
     if (limit.maxSize === Infinity || limit.size(turns.flat()) <= limit.maxSize) return turns;
     this.hasCompacted = true;
     // The user's rule may run steps, which a turn that began before the rule was deployed has not stored.
-    if (this.#rule === undefined || !this.#ctx.patched('compaction rule')) return compactTurns(turns, limit, this.#format);
+    if (this.#customRule === undefined || !this.#ctx.patched('compaction rule')) return compactTurns(turns, limit, this.#format);
     const { length } = turns;
-    const kept: unknown = await this.#rule([...turns], { ...limit, ctx: this.#ctx });
+    const kept: unknown = await this.#customRule([...turns], { ...limit, ctx: this.#ctx });
     if (!Array.isArray(kept) || kept.length === 0 || kept.length > length || !kept.every(Array.isArray))
       throw asFinal(new InvalidOptionError(`chatAgent: "compact" must return 1 to ${length} turns, each a list of items`));
     return [...Array.from({ length: length - kept.length }, () => []), ...(kept as Item[][])];
@@ -185,7 +195,7 @@ function hasRole(item: unknown, role: string): boolean {
   return asObject(item).role === role;
 }
 
-function limitBelow(prompt: readonly unknown[]): number {
+function tokenLimitBelow(prompt: readonly unknown[]): number {
   return Math.floor(0.75 * estimateTokens(prompt.filter((item) => !hasRole(item, 'system'))));
 }
 
@@ -210,14 +220,14 @@ function estimateTokens(items: readonly unknown[]): number {
 function isTooLong(error: unknown): boolean {
   return errorLayers(error).some(
     ({ code, type, status, statusCode }) =>
-      TOO_LONG_CODES.has(code) || TOO_LONG_CODES.has(type) || (status ?? statusCode) === CONTENT_TOO_LARGE,
+      TOO_LONG_CODES.has(code) || TOO_LONG_CODES.has(type) || (status ?? statusCode) === CONTENT_TOO_LARGE_STATUS,
   );
 }
 
 /** An error inside a stream has no status of its own, and gateways give it as the code. */
 function isInvalidRequest(error: unknown): boolean {
   return errorLayers(error).some(({ code, status, statusCode }) =>
-    [code, status, statusCode].some((value) => INVALID_REQUEST.has(value)),
+    [code, status, statusCode].some((value) => INVALID_REQUEST_STATUSES.has(value)),
   );
 }
 

@@ -3,7 +3,7 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Thread, ThreadEntry } from '../../flow/thread-queries.ts';
 import { type ChatFile, omittedFile } from './attachments.ts';
 import type { HistoryFormat } from './compaction-rule.ts';
-import type { Learned } from './memory.ts';
+import type { LearnedHashes } from './memory.ts';
 import type { ChatMessage } from './message.ts';
 import { asObject, type Fields } from './requests.ts';
 import { type PageTurn, questionId, type UiMessage } from './turn-stream.ts';
@@ -13,7 +13,7 @@ export interface Turn<Item = unknown> extends ThreadEntry, Pick<ChatMessage, 'me
   readonly items: Item[];
   /** The `userTag` of the turn's user, if all earlier turns of the chat were theirs too. */
   readonly onlyUser?: string;
-  readonly learned?: Learned;
+  readonly learned?: LearnedHashes;
   /** The id of the last turn that was copied from the shared chat of the same name. */
   readonly adopted?: string;
   /** Set in a chat that is one user's own. */

@@ -6,36 +6,36 @@ import type { OnEvent } from './nested-runs.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
 
-type Result = StreamedRunResult<unknown, AnyAgent>;
-type Writable = { _addItem(event: RunStreamEvent): void; _revealFinalOutput(): void; _done(): void };
+type StreamedResult = StreamedRunResult<unknown, AnyAgent>;
+type SdkInternals = { _addItem(event: RunStreamEvent): void; _revealFinalOutput(): void; _done(): void };
 
 export class RunEvents {
   readonly #scope: RunScope;
   readonly #onEvent: OnEvent | undefined;
-  readonly #isHeld: boolean;
+  readonly #waitsForGuardrail: boolean;
   readonly #events: RunStreamEvent[] = [];
 
-  /** `isHeld`: a guardrail may block the answer, so `onEvent` gets nothing before the run has passed. */
-  constructor(scope: RunScope, onEvent: OnEvent | undefined, isHeld: boolean) {
+  /** If a guardrail may block the answer, `onEvent` gets nothing before the run has passed it. */
+  constructor(scope: RunScope, onEvent: OnEvent | undefined, waitsForGuardrail: boolean) {
     this.#scope = scope;
     this.#onEvent = onEvent;
-    this.#isHeld = isHeld;
+    this.#waitsForGuardrail = waitsForGuardrail;
   }
 
-  async add(given: RunStreamEvent): Promise<void> {
-    const event = unwrappedCopy(given);
+  async add(original: RunStreamEvent): Promise<void> {
+    const event = unwrappedCopy(original);
     if ('item' in event) event.item = unwrappedCopy(event.item);
     this.#events.push(event);
-    if (!this.#isHeld) await this.#onEvent?.(event);
+    if (!this.#waitsForGuardrail) await this.#onEvent?.(event);
   }
 
   /** Returns a finished result that yields all events. */
-  async finish(last: Result): Promise<Result> {
-    const result = new (sdk().StreamedRunResult)({ state: last.state }) as Result & Writable;
-    result.maxTurns = last.maxTurns;
+  async finish(lastSegment: StreamedResult): Promise<StreamedResult> {
+    const result = new (sdk().StreamedRunResult)({ state: lastSegment.state }) as StreamedResult & SdkInternals;
+    result.maxTurns = lastSegment.maxTurns;
     /* oxlint-disable no-underscore-dangle, no-await-in-loop -- the SDK has no public way to fill a result; events keep their order */
     for (const event of this.#events) {
-      if (this.#isHeld) await this.#onEvent?.(event);
+      if (this.#waitsForGuardrail) await this.#onEvent?.(event);
       result._addItem(event);
     }
     result._revealFinalOutput();
@@ -47,7 +47,7 @@ export class RunEvents {
   }
 }
 
-/** The run still needs the wrappers in the original. */
+/** The application must see its own objects instead of Skein's wrappers, which the run still needs in the original. */
 function unwrappedCopy<T extends object>(original: T): T {
   const copy = Object.assign(Object.create(Object.getPrototypeOf(original) as object) as T, original);
   unwrapFields(copy);
