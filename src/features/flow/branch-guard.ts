@@ -7,7 +7,7 @@
  * `isUnsteady` if its branch may be working on other values than before. `BranchInputs` compares those values with stored hashes.
  */
 import { NonDeterminismError } from '../../core/kernel/index.ts';
-import { BranchInputs, type Swap } from './branch-inputs.ts';
+import { BranchInputs, type Swap } from './inference.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
@@ -26,6 +26,7 @@ import { describeOperation, hasEffect } from './started-operation.ts';
 interface GuardedRun {
   readonly log: StepLog;
   readonly isOver: boolean;
+  begin(started: StartedOperation): void;
   hold<T>(promise: Promise<T>): Promise<T>;
 }
 
@@ -33,7 +34,6 @@ export class BranchGuard {
   readonly #run: GuardedRun;
   readonly #options: ExecutionOptions;
   readonly #timers: HoldBackTimers;
-  readonly #begin: (started: StartedOperation) => void;
   readonly #stop: (end: RunEnd) => void;
   /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
   #inputs: BranchInputs | undefined;
@@ -42,18 +42,10 @@ export class BranchGuard {
   /** The open operations that have no `Promise.all` branch label, so that only their name identifies them. */
   readonly #unlabelled = new Set<StartedOperation>();
 
-  /** `begin` performs an operation that was delayed, and `stop` ends the run. */
-  constructor(
-    run: GuardedRun,
-    options: ExecutionOptions,
-    timers: HoldBackTimers,
-    begin: (started: StartedOperation) => void,
-    stop: (end: RunEnd) => void,
-  ) {
+  constructor(run: GuardedRun, options: ExecutionOptions, timers: HoldBackTimers, stop: (end: RunEnd) => void) {
     this.#run = run;
     this.#options = options;
     this.#timers = timers;
-    this.#begin = begin;
     this.#stop = stop;
   }
 
@@ -94,7 +86,7 @@ export class BranchGuard {
   /** Begins the delayed operations. Returns false if they have to wait longer. */
   beginDelayed(): boolean {
     if (this.hasDelayed && this.#inputs!.isIncomplete && this.#timers.isStillWaiting('forEarlierResult')) return false;
-    for (const started of this.#heldBack.splice(0)) if (!this.#run.isOver) this.#begin(started);
+    for (const started of this.#heldBack.splice(0)) if (!this.#run.isOver) this.#run.begin(started);
     return true;
   }
 
@@ -146,7 +138,7 @@ export class BranchGuard {
     const waited = new Promise<void>((resolve) => void this.#options.pause(HOLD_BACK_MS.forNamesake, resolve));
     const begin = (): void => {
       started.wasStarted = false;
-      if (!this.#run.isOver) this.#begin(started);
+      if (!this.#run.isOver) this.#run.begin(started);
     };
     void this.#run.hold(waited.then(begin));
   }

@@ -1,8 +1,7 @@
 /**
  * Executes one run (one call) of a handler against its step log, which has the results that earlier runs stored. It matches the
- * handler's operations (steps, sleeps, signal waits and calls) with the log, settles each from its log entry, and suspends the
- * run when the handler can only wait. Results are delivered one at a time and in log order, with the microtasks drained in
- * between, so that parallel branches start their next operations in the same order in every run.
+ * handler's operations (steps, sleeps, signal waits and calls) with the log, begins those that are new, and suspends the
+ * run when the handler can only wait. `ResultDelivery` settles each operation from its log entry.
  *
  * Each operation has a position `at` in the log. Compensations, the undo functions of `ctx.onAbort`, have positions from
  * `COMPENSATIONS` on. Besides `begun` and `ended`, a logged operation can have these states:
@@ -18,32 +17,28 @@
  * awaited. `unrecorded` hides this file's own promises from that graph.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { CancelledError, type Json } from '../../core/kernel/index.ts';
+import { CancelledError } from '../../core/kernel/index.ts';
 import { BranchGuard } from './branch-guard.ts';
-import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
-import { noteFailure, reportFailures } from './caught-failures.ts';
+import { reportFailures } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
-  isNumbered,
   ITEMS,
   type LoggedOperation,
   type Operation,
   type OperationKind,
   operationIdentity,
-  pathOfMap,
-  RACES,
   type StepEntry,
   StepLog,
   type StepRequest,
 } from './core/index.ts';
+import { ResultDelivery } from './execution-results.ts';
 import type { BeginOperation, DecodeEnding, ExecutionOptions, RunEnd, StartedOperation, StepLink } from './execution-types.ts';
 import { asFinal } from './failures.ts';
 import { HoldBackTimers } from './hold-back.ts';
 import { type MapItem, MapItems } from './map-items.ts';
 import { isUnordered, OperationOrder, type PlacedOperation, type Unordered } from './operation-order.ts';
-import { unrecorded } from './promise-graph.ts';
-import { SignalWaits } from './signal-waits.ts';
+import { currentBranch, skeinHandlerRoot, unrecorded, SignalWaits } from './inference.ts';
 import { createOperation, describeOperation, hasEffect, mismatchEnd, type OperationRequest } from './started-operation.ts';
 import { findAbandoned } from './unawaited.ts';
 
@@ -61,11 +56,6 @@ const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
   'wait',
 ]);
 
-/** Thrown when decoding a signal with invalid data. The wait then starts again. */
-export class InvalidSignal extends Error {}
-
-const NO_PARTS: readonly Json[] = [];
-const ignore = (): Promise<void> => Promise.resolve();
 const scopes = new AsyncLocalStorage<{ readonly execution: Execution; readonly scope: string }>();
 
 export class Execution {
@@ -98,25 +88,20 @@ export class Execution {
   /** Operations that wait for their next attempt or for a budget. */
   readonly #paused = new Set<StartedOperation>();
   /**
-   * The failed steps and calls that the handler has received since it last started an operation. If it throws now, they are taken
-   * as the cause.
-   */
-  #lastFailures: EndedEntry[] = [];
-  /**
    * Set by `replay`, which runs the handler only to catch up with the log. Its operations then return stored results and start
    * nothing.
    */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
-  readonly #order = new OperationOrder(this.log, this.started);
-  readonly #signals: SignalWaits;
+  readonly order: OperationOrder = new OperationOrder(this.log, this.started);
+  readonly #signals: SignalWaits<StartedOperation>;
   #items: MapItems | undefined;
   readonly #timers: HoldBackTimers;
   readonly #guard: BranchGuard;
+  readonly #results: ResultDelivery;
   #openCount = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busyCount = 0;
   #pendingRequests = 0;
-  #isDelivering = false;
   #isTickPending = false;
   #end: RunEnd | null = null;
   #finish: ((end: RunEnd) => void) | null = null;
@@ -125,16 +110,11 @@ export class Execution {
     this.#options = options;
     this.#link = link;
     this.#signal = signal;
-    const scheduleTick = (): void => this.#scheduleTick();
+    const scheduleTick = (): void => this.scheduleTick();
     this.#signals = new SignalWaits(this, options, scheduleTick);
     this.#timers = new HoldBackTimers(options.pause, scheduleTick);
-    this.#guard = new BranchGuard(
-      this,
-      options,
-      this.#timers,
-      (started) => this.#begin(started),
-      (end) => this.#stop(end),
-    );
+    this.#guard = new BranchGuard(this, options, this.#timers, (end) => this.#stop(end));
+    this.#results = new ResultDelivery(this, options, this.#guard, this.#signals, this.#awaited);
   }
 
   /** Whether the run has ended, so that nothing more is started or delivered. */
@@ -156,7 +136,7 @@ export class Execution {
 
   /** Makes the operations that start from now on unordered (see `operation-order.ts`), or with undefined ends that. */
   matchByName(which: Unordered | undefined): void {
-    this.#order.unordered = which;
+    this.order.unordered = which;
   }
 
   /** The scope of the calling code. */
@@ -170,38 +150,9 @@ export class Execution {
     return scopes.run({ execution: this, scope }, run);
   }
 
-  /** Starts an operation that its name identifies, whatever its position. */
-  anywhere<T>(owner: MapItem | undefined, start: () => T): T {
-    const order = owner?.order ?? this.#order;
-    order.isAnywhere = true;
-    try {
-      return start();
-    } finally {
-      order.isAnywhere = false;
-    }
-  }
-
-  /** Passes over a stored operation whose code is gone. If it still waits, it is abandoned like the loser of a race. */
-  skip(logged: LoggedOperation, owner: MapItem | undefined): void {
-    const { at, kind, name, branch, item } = logged;
-    const placed = { ...logged, isAfterIo: false, isUncertain: false };
-    const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, placed, logged, owner, -1, () => {});
-    skipped.state = 'abandoned';
-    void skipped.promise.then(ignore); // so that it is not reported as unawaited
-    this.started.set(at, skipped);
-    this.log.undelivered.delete(at);
-    this.items.unclaimed.delete(logged);
-    if (at < RACES) owner?.claimed.set(item!.index, at);
-    (owner?.order ?? this.#order).skip(logged);
-    if (kind === 'step') (this.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
-    const inItems = kind === 'map' ? this.items.storedItems(pathOfMap(logged)).flatMap((path) => this.items.drop(path)) : [];
-    for (const open of this.isReplaying || this.isOver ? [] : [logged, ...inItems])
-      if (open.state === 'begun' || open.state === 'paused') void this.send({ do: 'abandon', ...operationIdentity(open) });
-  }
-
   /** The items of `ctx.map`. Read it only once the handler runs. */
   get items(): MapItems {
-    return (this.#items ??= new MapItems(this.log, this.#order));
+    return (this.#items ??= new MapItems(this.log, this.order));
   }
 
   /** Whether the handler runs only to catch up with the log, so that nothing new may start. */
@@ -215,14 +166,12 @@ export class Execution {
 
   /** Whether the log continues beyond the operations that the handler has started. */
   get isBehindLog(): boolean {
-    return this.#order.next < this.log.extent || this.items.unclaimed.size > 0;
+    return this.order.next < this.log.extent || this.items.unclaimed.size > 0;
   }
 
   /** Whether the log has results that the handler has not received, of operations that it has not started. */
   get isBehindStored(): boolean {
-    return [...this.log.undelivered.values()].some(
-      (entry) => entry.at < COMPENSATIONS && !this.started.has(entry.at) && !isUnordered(entry),
-    );
+    return this.#results.isBehindStored;
   }
 
   /** Adds an entry to the step log and reacts to it. A `returned` entry means that a wait has given its signal back. */
@@ -232,16 +181,16 @@ export class Execution {
     const started = entry.is === 'paused' ? this.started.get(entry.at) : undefined;
     if (started !== undefined) this.#pause(started);
     if (entry.is === 'returned') this.#makeDormant(this.started.get(entry.at));
-    if (entry.is === 'due') this.#scheduleTick();
+    if (entry.is === 'due') this.scheduleTick();
     if (entry.is === 'ended' || entry.is === 'paused') this.#options.onProgress();
-    if (entry.is === 'ended' && !this.#isTickPending) this.#deliverNext();
+    if (entry.is === 'ended' && !this.#isTickPending) this.#results.deliverNext();
   };
 
   /** Calls the handler, and then `finishWork` if it has returned. Never rejects. */
   run(handler: () => unknown, finishWork?: () => Promise<void> | undefined): Promise<RunEnd> {
     this.log.loaded();
     this.log.values.beginRun();
-    this.#order.beginTurn();
+    this.order.beginTurn();
     let hasWaited = false;
     const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
     for (const { at, kind, inputs } of this.log.operations.values()) {
@@ -253,10 +202,10 @@ export class Execution {
       const settled = (end: RunEnd): void => {
         this.hasSettled = this.isSpoiled = true;
         if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
-        if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.#order.turn);
+        if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.order.turn);
         this.#stop(end);
       };
-      const threw = (error: unknown): void => settled({ is: 'threw', error, failed: this.#lastFailures[0] });
+      const threw = (error: unknown): void => settled({ is: 'threw', error, failed: this.#results.lastFailures[0] });
       const returned = (value: unknown): void => {
         const work = finishWork?.();
         if (work === undefined) settled({ is: 'returned', value });
@@ -277,7 +226,7 @@ export class Execution {
       this.#finish = resolve;
       signal.addEventListener('abort', this.#abort, { once: true });
       if (signal.aborted) this.#abort();
-      this.#scheduleTick();
+      this.scheduleTick();
     });
   }
 
@@ -291,7 +240,7 @@ export class Execution {
         if (this.#replay!.isOver) return;
         this.#replay!.isOver = true;
         this.#awaited.clear();
-        this.#lastFailures = [];
+        this.#results.lastFailures = [];
         onCaughtUp();
         resolve(runEnd);
       };
@@ -299,9 +248,9 @@ export class Execution {
       void skeinHandlerRoot(
         handler,
         (value) => (this.#replay!.isOver || this.#checkAllStarted()) && end({ is: 'returned', value }),
-        (error) => end({ is: 'threw', error, failed: this.#lastFailures[0] }),
+        (error) => end({ is: 'threw', error, failed: this.#results.lastFailures[0] }),
       );
-      this.#scheduleTick();
+      this.scheduleTick();
     });
   }
 
@@ -339,11 +288,11 @@ export class Execution {
       position !== undefined
         ? { ...position, kind, name, isAfterIo: false, isUncertain: false }
         : owner === undefined
-          ? this.#order.place(kind, name, branch)
+          ? this.order.place(kind, name, branch)
           : this.items.place(owner, kind, name);
     const { at } = placed;
     const logged = this.log.operations.get(at);
-    const started = createOperation(request, placed, logged, owner, this.#order.turn, this.#noteAwaited);
+    const started = createOperation(request, placed, logged, owner, this.order.turn, this.#noteAwaited);
     const { scope } = this;
     if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
     this.created.push(started);
@@ -357,7 +306,7 @@ export class Execution {
       return started;
     }
     this.started.set(at, (this.lastStarted = started));
-    if (owner === undefined) this.#lastFailures = [];
+    if (owner === undefined) this.#results.lastFailures = [];
     else this.#noteItemStart(owner);
     this.#signals.noteStart(started, logged);
     if (!this.#guard.accepts(started, placed, logged, subject)) return started;
@@ -367,13 +316,13 @@ export class Execution {
       return started;
     }
     if (logged !== undefined) this.#timers.extend('forEarlierResult');
-    if (logged === undefined || logged.state === 'void') this.#begin(started);
+    if (logged === undefined || logged.state === 'void') this.begin(started);
     else if (logged.kind !== kind || logged.name !== name)
       this.#stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
     else if (logged.state === 'dormant') this.#makeDormant(started);
-    else if (logged.state === 'abandoned') this.#close(started, 'abandoned');
+    else if (logged.state === 'abandoned') this.close(started, 'abandoned');
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
-    if (logged !== undefined || isReplayed) this.#scheduleTick();
+    if (logged !== undefined || isReplayed) this.scheduleTick();
     return started;
   }
 
@@ -385,7 +334,7 @@ export class Execution {
 
   /** Call when a map fails. `failures` ended its items, and count as those of the code around it: `parent`, or the handler. */
   adoptFailures(parent: MapItem | undefined, failures: EndedEntry[]): void {
-    if (parent === undefined) this.#lastFailures = failures;
+    if (parent === undefined) this.#results.lastFailures = failures;
     else parent.failures = failures;
   }
 
@@ -401,7 +350,7 @@ export class Execution {
 
   /** Ends an operation that has lost a race. Resolves with whether that is durable. */
   abandon(started: StartedOperation, mayRepeat: boolean): Promise<boolean> {
-    this.#close(started, 'abandoned');
+    this.close(started, 'abandoned');
     started.controller?.abort(new CancelledError('the step has lost a race'));
     return this.send({ do: 'abandon', ...operationIdentity(started), ...(mayRepeat && { mayRepeat }) });
   }
@@ -410,7 +359,7 @@ export class Execution {
     return this.started.get(at)?.state === 'abandoned';
   }
 
-  #close(started: StartedOperation, state: 'ended' | 'abandoned'): void {
+  close(started: StartedOperation, state: 'ended' | 'abandoned'): void {
     const wasOpen = started.state === 'open' || started.state === 'dormant';
     started.state = state;
     if (!wasOpen) return;
@@ -476,7 +425,7 @@ export class Execution {
   }
 
   /** Performs an operation that has no stored result. */
-  #begin(started: StartedOperation): void {
+  begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
     if (started.state === 'abandoned' || !this.#guard.mayBegin(started)) return;
@@ -518,14 +467,14 @@ export class Execution {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     this.#paused.add(started);
     if (started.kind === 'step') this.#awaited.add(started);
-    this.#scheduleTick();
+    this.scheduleTick();
   }
 
   /**
    * Call when the handler returns. Fails the run, and returns false, if the log has an operation that the handler did not start.
    */
   #checkAllStarted(): boolean {
-    for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
+    for (let at = this.order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
       if (logged !== undefined && logged.state !== 'void' && !isUnordered(logged) && !this.started.has(at))
         this.#stop(mismatchEnd(logged, 'returns'));
@@ -541,7 +490,7 @@ export class Execution {
   readonly #abort = (): void => {
     this.#signals.graph.setRecording(false);
     if (this.#openCount === 0 || this.#end !== null) return;
-    this.#lastFailures = [];
+    this.#results.lastFailures = [];
     this.#stop({ is: 'threw', error: this.#signal.reason });
   };
 
@@ -562,7 +511,7 @@ export class Execution {
     started.awaitedAt ??= this.deliveries;
     if (started.state === 'dormant') return;
     this.#awaited.add(started);
-    this.#scheduleTick();
+    this.scheduleTick();
   };
 
   /**
@@ -570,10 +519,10 @@ export class Execution {
    */
   #finishIfIdle(): void {
     const [end, finish] = [this.#end, this.#finish];
-    if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
+    if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0)) return;
-    if (end.is === 'threw' && reportFailures(this, this.#lastFailures.splice(0))) return;
+    if (end.is === 'threw' && reportFailures(this, this.#results.lastFailures.splice(0))) return;
     this.#finish = null;
     this.isSpoiled ||= this.#signals.needsReplay;
     this.#signals.graph.setRecording(false);
@@ -582,7 +531,7 @@ export class Execution {
     finish(end);
   }
 
-  #scheduleTick(): void {
+  scheduleTick(): void {
     if (this.#isTickPending) return;
     this.#isTickPending = true;
     unrecorded(() => this.#link.defer(this.#tick));
@@ -596,18 +545,18 @@ export class Execution {
     this.#isTickPending = false;
     const supersededWait = this.#end === null ? this.#signals.endTrial() : null;
     if (supersededWait !== null) this.#restart(supersededWait);
-    if (this.#deliverNext() || this.#end !== null) return;
+    if (this.#results.deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
     if (!this.#guard.beginDelayed()) return;
     for (const started of this.#replay === null ? this.#signals.wake() : []) {
       this.#awaited.add(started);
-      if (!this.isOver) this.#begin(started);
+      if (!this.isOver) this.begin(started);
     }
     for (const started of this.#paused) {
       if (this.log.operations.get(started.at)!.state !== 'due') continue;
       this.#paused.delete(started);
       if (started.kind === 'step') this.#awaited.delete(started);
-      this.#begin(started);
+      this.begin(started);
     }
     if (
       !this.#options.canSuspend ||
@@ -624,77 +573,8 @@ export class Execution {
 
   /** Ends a `replay` once the handler has received all stored results and waits for something new. */
   #checkReplay(): void {
-    // A new unordered operation cannot run here, so the handler will not reach the results behind it.
-    const isBlocked = [...this.started.values()].some((started) => isUnordered(started) && !started.wasStarted);
-    for (const entry of this.log.undelivered.values()) if (entry.at < COMPENSATIONS && !isUnordered(entry) && !isBlocked) return;
+    if (!this.#results.isCaughtUp) return;
     this.#replay!.onCaughtUp();
     if (this.#openCount > 0 && this.#busyCount === 0) this.#replay!.done();
-  }
-
-  get #hasOpenUnordered(): boolean {
-    return [...this.started.values()].some((started) => isUnordered(started) && started.state === 'open');
-  }
-
-  /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
-  #deliverNext(): boolean {
-    if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
-    for (const entry of this.log.undelivered.values()) {
-      const started = this.started.get(entry.at);
-      // The handler reaches the other operations only after the unordered ones, even if it has stored them earlier.
-      if (started === undefined && this.#order.unordered !== undefined && this.#hasOpenUnordered) continue;
-      if (this.#guard.holdsBack(entry, started)) return true;
-      if (started === undefined || started.state === 'abandoned') continue;
-      this.log.undelivered.delete(entry.at);
-      this.#deliver(started, entry);
-      return true;
-    }
-    return false;
-  }
-
-  /**
-   * Decodes a stored result and settles the operation's promise. A signal with invalid data is discarded, and its wait starts
-   * again.
-   */
-  #deliver(started: StartedOperation, entry: EndedEntry): void {
-    const settle = (resolveOrReject: StartedOperation['resolve'], value: unknown): void => {
-      this.#isDelivering = false;
-      if (this.#end !== null) return;
-      this.#awaited.delete(started);
-      this.#scheduleTick();
-      if (started.state === 'abandoned') return;
-      if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
-      this.#close(started, 'ended');
-      [started.ending, started.deliveredAt] = [entry, this.deliveries];
-      if (!isUnordered(started)) this.lastEnded = started.at;
-      this.#order.beginTurn();
-      this.#signals.graph.results = this.deliveries += 1;
-      if (started.owner !== undefined) started.owner.deliveries = this.deliveries;
-      if (entry.error !== undefined) {
-        (started.owner?.failures ?? this.#lastFailures).push(entry);
-        noteFailure(value, entry, this.log);
-      }
-      if (started.isStored) this.#options.onProgress();
-      resolveOrReject(value);
-    };
-    const fail = (error: unknown): void => {
-      if (entry.error !== undefined) return settle(started.reject, error);
-      // The log continues after this wait, so an earlier version of the handler accepted the signal and acted on it. The wait
-      // cannot start again.
-      if (error instanceof InvalidSignal && this.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
-      this.#isDelivering = false;
-      if (!(error instanceof InvalidSignal)) return this.fail(error, started);
-      if (this.#end !== null) return;
-      void this.send({ do: 'forget', at: started.at, discarded: error.message });
-      this.#begin(started);
-      this.#scheduleTick();
-    };
-    try {
-      const value = started.decode(entry, this.log.operations.get(entry.at)!.parts ?? NO_PARTS);
-      if (!(value instanceof Promise)) return settle(started.resolve, value);
-      this.#isDelivering = true;
-      value.then((loaded) => settle(started.resolve, loaded), fail);
-    } catch (error) {
-      fail(error);
-    }
   }
 }

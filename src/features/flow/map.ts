@@ -11,7 +11,7 @@ import { type EndedEntry, operationIdentity, pathOfMap } from './core/index.ts';
 import type { Execution } from './execution.ts';
 import { asFinal } from './failures.ts';
 import { itemPath, type MapItem, runInItem } from './map-items.ts';
-import { unrecorded } from './promise-graph.ts';
+import { unrecorded } from './inference.ts';
 import { aLimit } from './retry-options.ts';
 
 type ItemFunction = (value: unknown, item: MapItem) => unknown;

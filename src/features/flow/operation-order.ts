@@ -15,7 +15,7 @@
  * A turn is here one stretch of handler code, until the microtasks are drained. An operation that starts outside a turn must have
  * been triggered by I/O.
  */
-import { afterMicrotasks } from './call-sites.ts';
+import { afterMicrotasks } from './inference.ts';
 import { isNumbered, type LoggedOperation, type Operation, type OperationKind, type StepLog } from './core/index.ts';
 
 export interface PlacedOperation extends Operation {

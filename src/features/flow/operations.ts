@@ -30,7 +30,7 @@ import {
   TOOL_TYPE,
 } from './core/index.ts';
 import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
-import { InvalidSignal } from './execution.ts';
+import { InvalidSignal } from './execution-results.ts';
 import { asFinal, errorFrom } from './failures.ts';
 import type { MapItem } from './map-items.ts';
 import { startMap } from './map.ts';

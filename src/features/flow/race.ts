@@ -10,7 +10,7 @@ import { type Ending, operationIdentity, RACES } from './core/index.ts';
 import type { BeginOperation, StartedOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal } from './failures.ts';
-import { unrecorded } from './promise-graph.ts';
+import { unrecorded } from './inference.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 const NAME_CHARS_MAX = 200;

@@ -6,15 +6,15 @@ import { readFileSync } from 'node:fs';
 import type { Debugger, Session } from 'node:inspector';
 import { fileURLToPath } from 'node:url';
 import { runInThisContext } from 'node:vm';
-import { functionPosition, isInspectorAvailable, post } from './captured-values.ts';
+import { functionPosition, isInspectorAvailable, post } from './inference.ts';
 
 const FRAMES_MAX = 64;
-const FRAME = /^ +at (?:.*? \(|async )?(.+):(\d+):\d+\)?$/gm;
+const STACK_FRAME = /^ +at (?:.*? \(|async )?(.+):(\d+):\d+\)?$/gm;
 const IGNORE_COMMENT = /(?:\/\/|\/\*)\s*skein-ignore\b/;
-const OWN_FILE = toPath(import.meta.url ?? '');
-/** Skein's own code, compiled or not. If Skein is bundled with the user's code, they cannot be told apart. */
-const OWN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
-  const root = /^(.*)\/(?:src|dist)\/features\/flow\/[^/]+$/.exec(OWN_FILE)?.[1];
+const THIS_FILE = toPath(import.meta.url ?? '');
+/** Empty if Skein is bundled with the user's code, because they then cannot be told apart. */
+const SKEIN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
+  const root = /^(.*)\/(?:src|dist)\/features\/flow\/[^/]+$/.exec(THIS_FILE)?.[1];
   return root === undefined ? [] : [`${root}/${directory}/`];
 });
 
@@ -36,7 +36,7 @@ export function callerLocation(): string | null {
   // Unlike V8's call sites, the text has the source maps of Node or of a test runner applied.
   const { stack } = new Error();
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  const caller = parseFrames(stack).find(({ file }) => !file.startsWith('node:') && !isOwn(file));
+  const caller = parseFrames(stack).find(({ file }) => !file.startsWith('node:') && !isSkeinFile(file));
   return caller === undefined ? null : `${caller.file}:${caller.line}`;
 }
 
@@ -45,40 +45,41 @@ export function callerLocation(): string | null {
  * until `use` returns, in this process and without a port.
  */
 export function withLocator<T>(use: (locate: Locate) => T): T {
-  const scripts = new Map<string, Debugger.ScriptParsedEventDataType>();
-  const opened: { session?: Session } = {};
-  const findInFile = (fn: Function, offset: number): FileLine | null => {
+  const scriptsById = new Map<string, Debugger.ScriptParsedEventDataType>();
+  const inspector: { session?: Session } = {};
+  const findFileLine = (fn: Function, offset: number): FileLine | null => {
     const position = isInspectorAvailable() ? functionPosition(fn) : undefined;
     if (position === undefined) return null;
-    if (opened.session === undefined) {
-      const session = (opened.session = new (process.getBuiltinModule('node:inspector').Session)());
+    if (inspector.session === undefined) {
+      const session = new (process.getBuiltinModule('node:inspector').Session)();
+      inspector.session = session;
       session.connect();
-      session.on('Debugger.scriptParsed', ({ params }) => scripts.set(params.scriptId, params));
+      session.on('Debugger.scriptParsed', ({ params }) => scriptsById.set(params.scriptId, params));
       post(session, 'Debugger.enable', {});
     }
-    const script = scripts.get(position.scriptId);
+    const script = scriptsById.get(position.scriptId);
     if (script === undefined || script.url === '') return null;
-    const reply: unknown = post(opened.session, 'Debugger.getScriptSource', { scriptId: position.scriptId });
+    const reply: unknown = post(inspector.session, 'Debugger.getScriptSource', { scriptId: position.scriptId });
     const { scriptSource } = reply as Debugger.GetScriptSourceReturnType;
     // V8's position is that of the parameters, so the function's text starts there or shortly before.
-    const start = scriptSource.lastIndexOf(sourceText(fn), scriptOffset(script, scriptSource, position));
-    return start < 0 ? null : originalLine(script, scriptSource, start + offset);
+    const functionStart = scriptSource.lastIndexOf(sourceText(fn), offsetInScript(script, scriptSource, position));
+    return functionStart < 0 ? null : sourceMappedLine(script, scriptSource, functionStart + offset);
   };
   try {
     return use((fn, offset) => {
       const text = sourceText(fn);
       const line = text.slice(0, offset).split('\n').length;
-      const found = findInFile(fn, offset);
+      const found = findFileLine(fn, offset);
       const isIgnored = hasIgnoreComment(text, line);
       if (found === null) return { text: `line ${line} of the function`, isIgnored };
       // Compilers remove comments, so look in the file too.
       return {
         text: `${found.file}:${found.line}`,
-        isIgnored: isIgnored || isOwn(found.file) || hasIgnoreComment(readSource(found.file), found.line),
+        isIgnored: isIgnored || isSkeinFile(found.file) || hasIgnoreComment(readSource(found.file), found.line),
       };
     });
   } finally {
-    opened.session?.disconnect();
+    inspector.session?.disconnect();
   }
 }
 
@@ -94,7 +95,7 @@ interface FileLine {
 
 type Script = Pick<Debugger.ScriptParsedEventDataType, 'url' | 'startLine' | 'startColumn'>;
 
-function scriptOffset(script: Script, source: string, { lineNumber, columnNumber = 0 }: Debugger.Location): number {
+function offsetInScript(script: Script, source: string, { lineNumber, columnNumber = 0 }: Debugger.Location): number {
   const linesBefore = source.split('\n', lineNumber - script.startLine);
   const column = linesBefore.length === 0 ? columnNumber - script.startColumn : columnNumber;
   return linesBefore.reduce((sum, line) => sum + line.length + 1, column);
@@ -104,7 +105,7 @@ function scriptOffset(script: Script, source: string, { lineNumber, columnNumber
  * Node and test runners apply source maps only to stack traces, and Vitest offers its maps in no other way. So this makes an error
  * that appears to come from the place, and reads its stack.
  */
-function originalLine({ url, startLine, startColumn }: Script, source: string, offset: number): FileLine {
+function sourceMappedLine({ url, startLine, startColumn }: Script, source: string, offset: number): FileLine {
   const lines = source.slice(0, offset).split('\n');
   const lineOffset = startLine + lines.length - 1;
   const columnOffset = lines.at(-1)!.length + (lines.length === 1 ? startColumn : 0);
@@ -115,7 +116,7 @@ function originalLine({ url, startLine, startColumn }: Script, source: string, o
 }
 
 function parseFrames(stack: unknown): FileLine[] {
-  return [...String(stack).matchAll(FRAME)].map(([, url, line]) => ({ file: toPath(url!), line: Number(line) }));
+  return [...String(stack).matchAll(STACK_FRAME)].map(([, url, line]) => ({ file: toPath(url!), line: Number(line) }));
 }
 
 /** Whether the line has the comment, or follows a line that has nothing else. */
@@ -132,8 +133,8 @@ function readSource(file: string): string {
   }
 }
 
-function isOwn(file: string): boolean {
-  return file === OWN_FILE || OWN_DIRECTORIES.some((directory) => file.startsWith(directory));
+function isSkeinFile(file: string): boolean {
+  return file === THIS_FILE || SKEIN_DIRECTORIES.some((directory) => file.startsWith(directory));
 }
 
 function toPath(url: string): string {

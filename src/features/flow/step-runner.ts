@@ -21,7 +21,6 @@ import {
 } from '../../core/kernel/index.ts';
 import { referencedBlob } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
-import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
 import {
   type AgentPayload,
@@ -38,7 +37,7 @@ import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from './failures.ts';
 import type { MapItem } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from './payloads.ts';
-import { unrecorded } from './promise-graph.ts';
+import { currentBranch, unrecorded } from './inference.ts';
 import type { Publisher, StepOutput } from './publisher.ts';
 import { retryPolicy } from './retry-options.ts';
 import type { RunEnvironment } from './run-environment.ts';

@@ -9,7 +9,7 @@ import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { Attributes, StreamWrite } from './core/index.ts';
 import { staysInline, storePayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
-import { unrecorded } from './promise-graph.ts';
+import { unrecorded } from './inference.ts';
 
 const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
 const BATCH_CHARS_MAX = 60_000; // a chunk that is larger than this is sent alone, as a blob

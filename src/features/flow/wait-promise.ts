@@ -2,7 +2,7 @@
  * The promise that a handler gets for a sleep, a call or a signal wait. It reports when it is awaited, so that the flow knows
  * when to suspend the handler.
  */
-import { markPassive } from './promise-graph.ts';
+import { markPassive } from './inference.ts';
 
 type Reaction<T, A> = ((value: T) => A | PromiseLike<A>) | null;
 

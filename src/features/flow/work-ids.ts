@@ -7,7 +7,7 @@
 import { hash } from 'node:crypto';
 import { canonicalJson, getField, type Json } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { currentBranch } from './call-sites.ts';
+import { currentBranch } from './inference.ts';
 import { BROKER_AGENT } from './core/plan.ts';
 import type { AgentPayload } from './core/run-payload.ts';
 import type { Input } from './input.ts';

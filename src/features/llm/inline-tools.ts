@@ -4,8 +4,9 @@
  * the input, the replay skips the operations in the call's scope, and takes its stored result.
  */
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
-import { currentBranch } from '../flow/call-sites.ts';
+import { currentBranch } from '../flow/inference.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
+import { skipStored, startAnywhere } from '../flow/execution-skips.ts';
 import type { Execution } from '../flow/execution.ts';
 import { contextItems, operationsAhead } from '../flow/run-log.ts';
 import { encodeValue } from '../flow/values.ts';
@@ -77,7 +78,7 @@ export class InlineCall {
     const decisions = new StoredDecisions(this.#ctx);
     const begun = [...this.#inBranch(), ...this.#inScope()];
     for (const logged of begun) {
-      this.#execution.skip(logged, contextItems.get(this.#ctx));
+      skipStored(this.#execution, logged, contextItems.get(this.#ctx));
       if (isDecision(logged)) decisions.nextTag();
     }
     const ending = this.#storedEnding();
@@ -88,7 +89,7 @@ export class InlineCall {
   }
 
   #end(name: string, result: () => unknown): Promise<unknown> {
-    return this.#execution.anywhere(contextItems.get(this.#ctx), () => this.#ctx.step(name, result));
+    return startAnywhere(this.#execution, contextItems.get(this.#ctx), () => this.#ctx.step(name, result));
   }
 
   #lostResult(): string {

@@ -5,7 +5,7 @@
  * it `authorize TOOL HASH`, after the parsed input and the reason for the approval, both of which a deploy can change.
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
-import { currentBranch } from '../flow/call-sites.ts';
+import { currentBranch } from '../flow/inference.ts';
 import type { AgentContext } from '../flow/context.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
 import { authorizationName, contextItems, operationsAhead } from '../flow/run-log.ts';

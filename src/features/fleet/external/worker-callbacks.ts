@@ -3,7 +3,7 @@
  * request, and waits for its result with another.
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
-import { keepAwaited } from '../../flow/promise-graph.ts';
+import { keepAwaited } from '../../flow/inference.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { type Line, pickFields } from './worker-line.ts';

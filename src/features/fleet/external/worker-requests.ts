@@ -3,7 +3,7 @@
  * validate the arguments.
  */
 import type { Contract } from '../../../core/protocol/index.ts';
-import { keepAwaited } from '../../flow/promise-graph.ts';
+import { keepAwaited } from '../../flow/inference.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { requireContract } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';

@@ -7,7 +7,7 @@
  * because their tests may count the runs.
  */
 import { types } from 'node:util';
-import { capturedValues, isInspectorAvailable } from '../../flow/captured-values.ts';
+import { capturedValues, isInspectorAvailable } from '../../flow/inference.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { isSystemAgent } from '../../flow/core/index.ts';
 import type { StartedOperation } from '../../flow/execution-types.ts';

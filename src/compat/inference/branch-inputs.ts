@@ -18,8 +18,12 @@
 import { inspect, types } from 'node:util';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { type Captured, capturedValues } from './captured-values.ts';
-import type { LoggedOperation, StepLog } from './core/index.ts';
-import type { StartedOperation } from './execution-types.ts';
+import type { LoggedOperation, Operation, StepLog } from '../../features/flow/core/index.ts';
+
+interface StartedOperation extends Operation {
+  /** The hashes of the values that it uses, if they are to be stored before it starts. */
+  inputs?: readonly string[] | undefined;
+}
 
 /** A stored hash consists of a hash of the variable's name followed by a hash of its value. These are their lengths. */
 const HASH_CHARS = { name: 4, value: 12 } as const;

@@ -13,8 +13,14 @@
  * another wait needs it.
  */
 import { NonDeterminismError } from '../../core/kernel/index.ts';
-import { type EndedEntry, type LoggedOperation, operationIdentity, type StepLog, type StepRequest } from './core/index.ts';
-import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
+import {
+  type EndedEntry,
+  type LoggedOperation,
+  type Operation,
+  operationIdentity,
+  type StepLog,
+  type StepRequest,
+} from '../../features/flow/core/index.ts';
 import { type Demand, PromiseGraph, findReach } from './promise-graph.ts';
 
 /**
@@ -30,6 +36,17 @@ interface Execution {
   failAttempt(error: Error): void;
 }
 
+/** The part of the flow's `ExecutionOptions` that the waits use. */
+interface ExecutionOptions {
+  readonly handler: object;
+  readonly isNamed: boolean;
+}
+
+interface StartedWait extends Operation {
+  readonly promise: Promise<unknown>;
+  state: 'open' | 'dormant' | 'ended' | 'abandoned';
+}
+
 interface Spare {
   readonly entry: EndedEntry;
   readonly demand: Demand;
@@ -39,17 +56,17 @@ interface Spare {
 /** By handler: the names of the signals for which a warning was already emitted. */
 const warned = new WeakMap<object, Set<string>>();
 
-export class SignalWaits {
+export class SignalWaits<Wait extends StartedWait> {
   graph: PromiseGraph;
   readonly #execution: Execution;
   readonly #options: ExecutionOptions;
   readonly #onChange: () => void;
   /** The waits that have not ended. */
-  readonly #waits = new Set<StartedOperation>();
+  readonly #waits = new Set<Wait>();
   /** The dormant waits that may be wanted again. */
-  readonly #toReview = new Set<StartedOperation>();
-  readonly #spares = new Map<StartedOperation, Spare>();
-  #onTrial: StartedOperation | null = null;
+  readonly #toReview = new Set<Wait>();
+  readonly #spares = new Map<Wait, Spare>();
+  #onTrial: Wait | null = null;
 
   constructor(execution: Execution, options: ExecutionOptions, onChange: () => void) {
     this.graph = new PromiseGraph(options.handler);
@@ -63,13 +80,13 @@ export class SignalWaits {
     return this.graph.isOn && !this.graph.isComplete;
   }
 
-  add(wait: StartedOperation): void {
+  add(wait: Wait): void {
     this.graph = this.graph.addWait(wait.promise);
     this.#waits.add(wait);
   }
 
   /** Leaves a wait to `ctx.race`. */
-  remove(wait: StartedOperation): void {
+  remove(wait: Wait): void {
     if (this.#waits.delete(wait)) this.graph.removeWait();
     this.#spares.delete(wait);
   }
@@ -78,7 +95,7 @@ export class SignalWaits {
    * Call when the handler has started an operation. This shows that it has acted on the signal on trial, so that signal is no
    * longer spare. `logged` is set if an earlier run started the operation too.
    */
-  noteStart({ kind, name }: StartedOperation, logged: LoggedOperation | undefined): void {
+  noteStart({ kind, name }: Operation, logged: LoggedOperation | undefined): void {
     if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
     // If an earlier run began this same wait, it left the spare signals of this name where they are, so this run does too.
     if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
@@ -89,7 +106,7 @@ export class SignalWaits {
    * Call when a log entry ends a wait. Returns true if the wait receives it, or gives the signal back and returns false. `entry`
    * is null for an error.
    */
-  accept(wait: StartedOperation, entry: EndedEntry | null): boolean {
+  accept(wait: Wait, entry: EndedEntry | null): boolean {
     const reach = entry?.value !== undefined && this.#waits.has(wait) ? findReach(wait.promise) : null;
     // A lost wait gives its signal back, except during a replay: an earlier run has then delivered the signal, and may have acted
     // on it.
@@ -116,12 +133,12 @@ export class SignalWaits {
    * Ends the current trial. Call once the microtasks have run. If another open wait needs the spare signal, the signal is taken
    * back. Returns the wait that was on trial if the handler then has to run again, and otherwise null.
    */
-  endTrial(): StartedOperation | null {
+  endTrial(): Wait | null {
     const trialWait = this.#onTrial;
     this.#onTrial = this.graph.onResolved = null;
     if (trialWait === null || this.#execution.isBehindLog) return null;
     const demand = this.#spares.get(trialWait)?.demand ?? 'heard';
-    const isNeeded = (wait: StartedOperation): boolean => wait.state === 'open' && wait.name === trialWait.name && isWanted(wait);
+    const isNeeded = (wait: Wait): boolean => wait.state === 'open' && wait.name === trialWait.name && isWanted(wait);
     return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.reclaimSpares(trialWait.name) !== null
       ? trialWait
       : null;
@@ -151,7 +168,7 @@ export class SignalWaits {
     return isReclaimed && canRestart ? 'after' : null;
   }
 
-  review(wait: StartedOperation): void {
+  review(wait: Wait): void {
     this.#toReview.add(wait);
     this.#onChange();
   }
@@ -160,9 +177,9 @@ export class SignalWaits {
    * Reopens and returns the dormant waits that are wanted again. This is put off while the handler is catching up with its log,
    * because they may lose their races again.
    */
-  wake(): StartedOperation[] {
+  wake(): Wait[] {
     const { log, isBehindLog } = this.#execution;
-    const woken: StartedOperation[] = [];
+    const woken: Wait[] = [];
     for (const wait of isBehindLog && log.undelivered.size > 0 ? [] : this.#toReview) {
       this.#toReview.delete(wait);
       if (wait.state !== 'dormant' || log.operations.get(wait.at)!.state !== 'dormant') continue;
@@ -176,7 +193,7 @@ export class SignalWaits {
    * Gives a wait's signal back to the actor. Other open waits for that name whose demand is in `demands` are withdrawn too.
    * Otherwise each would receive and return the signal in turn, and a later signal could overtake it.
    */
-  #giveBack(wait: StartedOperation, { value, isDirect }: EndedEntry, demands: readonly Demand[]): void {
+  #giveBack(wait: Wait, { value, isDirect }: EndedEntry, demands: readonly Demand[]): void {
     const lost = [...this.#waits]
       .filter(({ state, name, promise }) => state === 'open' && name === wait.name && demands.includes(findReach(promise).demand))
       .map(({ at }) => at);
@@ -196,13 +213,13 @@ export class SignalWaits {
   }
 }
 
-function reuseError({ name }: StartedOperation): Error {
+function reuseError({ name }: Operation): Error {
   return new NonDeterminismError(
     `NonDeterminismError: waitForSignal ${JSON.stringify(name)} is awaited again after it had lost a hand-written race, but its signal has gone to a later wait; use Promise.race`,
   );
 }
 
-function isWanted({ promise }: StartedOperation): boolean {
+function isWanted({ promise }: StartedWait): boolean {
   const { demand } = findReach(promise);
   return demand !== 'lost' && demand !== 'forwarded';
 }
