@@ -124,18 +124,18 @@ export function startUsers(
    * Brings this node's erasures in line with the cluster's, in two steps:
    * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
    * time.
-   * 2. It repeats the erasures that this node has on record but the database has lost, as after a restore.
+   * 2. It repeats the erasures that this node had `listed` at its start but the database has lost, as after a restore.
    *
    * The node's memory replica catches up by itself.
    */
-  const catchUp = async (): Promise<void> => {
+  const catchUp = async (listed: ErasureNotes | null): Promise<void> => {
     try {
       guard.copy.noteMissed(await completeErasures(partitions()));
     } catch (error) {
       if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
       return;
     }
-    await finishErasures(directory, holders, warn);
+    if (listed !== null) await finishErasures(directory, holders, warn, listed);
   };
   return {
     close,
@@ -169,7 +169,9 @@ export function startUsers(
         }
       });
       resume();
-      if (Object.keys(userFields(definition)).length > 0 || readRepeatable(directory) !== null) void catchUp();
+      // Read the list before the application can add to it, because an erasure in progress looks like an interrupted one.
+      const listed = readRepeatable(directory);
+      if (Object.keys(userFields(definition)).length > 0 || listed !== null) void catchUp(listed);
     },
   };
 }

@@ -18,7 +18,7 @@ import type { NodeData } from './node-data.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
-import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type { ErasureNotes, FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 import type { ThreadDeletion } from '../../flow/thread-queries.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
@@ -193,15 +193,16 @@ export function userFields({ agents }: Pick<FleetDefinition, 'agents'>): Record<
 
 /**
  * Completes the erasures that are listed in `directory` but that the partitions have not finished, as after a crash or a restore.
- * It never rejects.
+ * `listed` limits it to an earlier reading of that list. It never rejects.
  */
 export async function finishErasures(
   directory: string,
   holders: () => Promise<Holders>,
   warn: (detail: string) => void,
+  listed?: ErasureNotes,
 ): Promise<void> {
   try {
-    const notes = (await import('./erasure-file.ts')).readRepeatable(directory);
+    const notes = listed ?? (await import('./erasure-file.ts')).readRepeatable(directory);
     const unreached = notes === null ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), notes, true);
     for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
   } catch (error) {
