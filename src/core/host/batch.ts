@@ -4,6 +4,7 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 import type { InFlight } from './in-flight.ts';
 import type { Message } from './message.ts';
 import type { Pending } from './pending.ts';
+import type { HostTable, WritableTable } from './tables.ts';
 import type {
   Activity,
   AuditEntry,
@@ -202,7 +203,7 @@ export class Batch {
     this.writes = new Writes(observer);
   }
 
-  put(actor: string, version: number, table: string, key: string, value: Json | null): void {
+  put<Actor extends string>(actor: Actor, version: number, table: WritableTable<Actor>, key: string, value: Json | null): void {
     const text = value === null ? null : canonicalJson(value);
     if (text !== null && text.length > RECORD_BYTES_MAX)
       assert(
@@ -213,7 +214,7 @@ export class Batch {
   }
 
   /** Like `put`, for the host's own records, whose canonical JSON is already known and may be larger. */
-  putText(actor: string, version: number, table: string, key: string, value: string): void {
+  putText(actor: string, version: number, table: HostTable, key: string, value: string): void {
     checkHostRecordSize(actor, table, key, value);
     this.writes.set(actor, version, table, key, value);
   }

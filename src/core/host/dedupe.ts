@@ -22,6 +22,7 @@ import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import { hashKey, type KeySecret } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import type { HostTable } from './tables.ts';
 import { type StoredKey, KeyCache } from './key-cache.ts';
 import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 
@@ -310,6 +311,6 @@ function parseStoredKey(text: string): StoredKey {
   return { until, result };
 }
 
-function remove(table: string, key: string, batch: Batch): void {
+function remove(table: HostTable, key: string, batch: Batch): void {
   batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, table, key, null);
 }

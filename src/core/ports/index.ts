@@ -93,3 +93,4 @@ export {
 } from './trace-context.ts';
 export { ForgeError } from './forge-error.ts';
 export type { LetterPosition, LetterTally } from './cold-records.ts';
+export type { DeclaredTable, MessageTable, TableEffects, UnownedTable, UserTable } from './tables.ts';

@@ -3,9 +3,10 @@
  * partition.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput } from '../../../core/ports/index.ts';
+import type { Context, Actor, ActorInput } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
+import type { FleetEffects } from '../core/index.ts';
 import { partitionHost } from '../names.ts';
 import type { ClusterNode } from './types.ts';
 
@@ -42,7 +43,7 @@ class EntryActor implements Actor<ActorInput, unknown, null> {
 
   load(): void {}
 
-  handle(input: ActorInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: FleetEffects): void {
     if (input.kind === 'message') out.audit({ kind: 'decision', body: (input.envelope.data as { entry: Json }).entry });
   }
 

@@ -1,7 +1,8 @@
 /** The actor that stores how far each named subscription has consumed a fleet's output log. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { FleetEffects } from './tables.ts';
 
 export const CURSOR_ACTOR = 'subscriptions';
 const CURSORS_MAX = 1_024; // bounded, because every cursor is loaded when the fleet opens
@@ -32,11 +33,11 @@ export class CursorActor implements Actor<ActorInput, string, number | null> {
   readonly contracts: readonly Contract[] = [MoveCursor];
   readonly #cursors = new Map<string, number>();
 
-  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
     for (const { key, value } of records) this.#cursors.set(key, value as number);
   }
 
-  handle(input: ActorInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: FleetEffects): void {
     if (input.kind !== 'message') return;
     const { name, after, how } = input.envelope.data as CursorMove;
     const before = this.#cursors.get(name);

@@ -1,7 +1,8 @@
 /** The actor that stores the feature flags that were set, and records each change in the ledger. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { FleetEffects } from './tables.ts';
 
 export const FLAG_ACTOR = 'flags';
 export const FLAG_TABLE = 'flag';
@@ -42,11 +43,11 @@ export class FlagActor implements Actor<ActorInput, unknown, readonly (readonly 
   readonly contracts: readonly Contract[] = [ChangeFlag];
   readonly #settings = new Map<string, FlagSetting>();
 
-  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
     for (const { key, value } of records) this.#settings.set(key, value as FlagSetting);
   }
 
-  handle(input: ActorInput, { now }: Context, out: Effects): void {
+  handle(input: ActorInput, { now }: Context, out: FleetEffects): void {
     if (input.kind !== 'message') return;
     const { flag, value, percent, by, reason } = input.envelope.data as FlagChange;
     const before = this.#settings.get(flag);

@@ -9,3 +9,4 @@ export {
   type SourcePosition,
   type SourceStart,
 } from './positions.ts';
+export type { FleetEffects } from './tables.ts';

@@ -1,7 +1,8 @@
 /** The actor that stores how far each source of a fleet has read. In a cluster it runs in the first partition. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { FleetEffects } from './tables.ts';
 
 export const POSITION_ACTOR = 'positions';
 
@@ -62,11 +63,11 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
   readonly contracts: readonly Contract[] = [SavePositions];
   readonly #positions = new Map<string, SourcePosition>();
 
-  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
     for (const { key, value } of records) this.#positions.set(key, value as SourcePosition);
   }
 
-  handle(input: ActorInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: FleetEffects): void {
     if (input.kind !== 'message') return;
     const { source, positions } = input.envelope.data as PositionChange;
     if (positions.length === 0) out.answer(context.incarnation > 1);

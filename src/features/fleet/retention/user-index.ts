@@ -12,7 +12,8 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import { hashIndexKey } from '../../../runtime/embedded/store/history-index.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import { FLOW_ACTOR, hashStateOwner, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
-import { idsOfContent, idsOfEntry, MESSAGE_TABLES } from '../users/ownership.ts';
+import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
+import { MESSAGE_TABLES } from '../users/tables.ts';
 import { scanRecords, stateRecordOwner } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
 

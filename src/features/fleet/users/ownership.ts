@@ -9,41 +9,18 @@
  * - one `element` of an input that holds a list. An element with the field `is` is a transfer (something forwarded between
  * partitions), one with `table` is a record, and any other is a handler's request.
  */
-import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import type { DeadLetter } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import type { RecordWrite, TableName } from '../../../core/ports/index.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/journal-parts.ts';
-import { ChargeIntent, COLD_KEY_TABLE, COLD_RETAINED_TABLE, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
+import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
+import { findMessageTable } from './tables.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
 /** The number of digits of the timestamp that precedes the message id in a key of the `result-age` table. */
 const RESULT_AGE_DIGITS = 15;
-
-/** The tables of unfinished work. */
-export const OPEN_TABLES: readonly TableName[] = [
-  ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ACTOR, table] as const),
-  ...[COLD_RETAINED_TABLE, COLD_KEY_TABLE].map((table) => [FLOW_ACTOR, table] as const),
-  ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ACTOR, table] as const),
-];
-/** The tables that outlive a message. They stay on disk, and the actor does not load them. */
-export const FINISHED_TABLES: readonly string[] = [
-  'result',
-  'result-age',
-  'result-hold',
-  'view',
-  'chunk',
-  'attribute',
-  'output',
-  'event',
-];
-/** All tables that can contain payloads, except agent state, which belongs to an ordering key and not to a message. */
-export const MESSAGE_TABLES: readonly TableName[] = [
-  ...OPEN_TABLES,
-  ...['payload', 'step', ...FINISHED_TABLES].map((table) => [FLOW_ACTOR, table] as const),
-];
-const TABLE_NAMES: ReadonlySet<string> = new Set(MESSAGE_TABLES.map((name) => name.join('/')));
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -67,23 +44,25 @@ export function idsOfContent(content: JournalPartContent): string[] {
 
 /** The ids of the messages that a record is about. A deletion has no content, and so is about none. */
 export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
-  if (value === null || !TABLE_NAMES.has(`${room}/${table}`)) return [];
-  switch (table) {
+  const declaration = findMessageTable({ room, table });
+  if (value === null || declaration === undefined) return [];
+  switch (declaration.idIn) {
     case 'output':
       return [(JSON.parse(value) as { message: { id: string } }).message.id];
-    case 'event':
-    case 'breaker':
+    case 'fields':
       return stringFields(JSON.parse(value) as Fields, 'id', 'message');
-    case 'outbound':
+    case 'transfer':
       return idsOfTransfer(JSON.parse(value) as Fields);
-    case COLD_RETAINED_TABLE:
+    case 'key-after-slash':
       return idsIn(key.slice(key.indexOf('/')));
-    case 'outbox':
+    case 'envelope':
       return idsOfEnvelope(JSON.parse(value) as Envelope);
-    case DEAD_TABLE:
+    case 'dead-letter':
       return [...idsIn(key), ...stringFields((JSON.parse(value) as DeadLetter).resume ?? {}, 'message')];
-    default:
-      return idsIn(table === 'result-age' ? key.slice(RESULT_AGE_DIGITS) : key);
+    case 'key-after-time':
+      return idsIn(key.slice(RESULT_AGE_DIGITS));
+    case 'key':
+      return idsIn(key);
   }
 }
 
@@ -97,9 +76,10 @@ export function idsOfEntry(body: Fields): string[] {
  */
 export function findEnvelope(content: JournalPartContent): Envelope | null {
   if ('input' in content) return content.input.input.kind === 'message' ? content.input.input.envelope : null;
-  if (!('write' in content) || content.write.room !== HOST_ACTOR || content.write.value === null) return null;
-  const { table, value } = content.write;
-  const text = table === 'outbox' ? value : table === DEAD_TABLE ? (JSON.parse(value) as DeadLetter).bytes : null;
+  if (!('write' in content) || content.write.value === null) return null;
+  const { value } = content.write;
+  const idIn = findMessageTable(content.write)?.idIn;
+  const text = idIn === 'envelope' ? value : idIn === 'dead-letter' ? (JSON.parse(value) as DeadLetter).bytes : null;
   return text === null ? null : (JSON.parse(text) as Envelope);
 }
 

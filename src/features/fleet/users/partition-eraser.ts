@@ -34,9 +34,10 @@ import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/steps.ts';
 import { signalFieldKey, tracePrefix } from '../../flow/core/user-index.ts';
 import { learnEntries } from './learned.ts';
-import { FINISHED_TABLES, idsOfContent, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
+import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
+import { findMessageTable, MESSAGE_TABLES, OPEN_TABLES } from './tables.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
 import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
@@ -49,8 +50,6 @@ const BLOB_MARK = 'blob/';
 const STATE_POLLS = 50;
 const UNATTRIBUTED =
   'a large value of an unknown user was stored but not committed, and may be theirs: erase the user again in an hour';
-/** The tables in which a record means that its message has not ended. */
-const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox', 'outbound']);
 
 /**
  * Changes a partition, either through its actor or, while no host has it open, directly in its store. Each call resolves once the
@@ -141,7 +140,7 @@ class PartitionEraser {
     const cold = own.filter(({ table }) => table === COLD_RETAINED_TABLE);
     if (cold.length > 0) return this.#remove(cold).then(() => this.stop());
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
-    const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
+    const open = own.filter((record) => findMessageTable(record)?.lifetime === 'running').flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));
     // Removing an `item` record cancels the message. The message's other records must stay until it has stopped running.
     const isIdle = (record: StoredWrite): boolean =>
@@ -254,12 +253,12 @@ class PartitionEraser {
           this.#unreached.add(
             `message ${id} caused messages of the user but is not theirs, so its own data stays until it has ended and expired`,
           );
-      } else if (FINISHED_TABLES.includes(table) || this.#writer.stops.includes(table)) {
+      } else if (findMessageTable(record)?.lifetime === 'finished' || this.#writer.stops.includes(table)) {
         removed.push({ table, key });
         this.#noteBlobs(value);
       } else this.#unreached.add(`message ${id} is in use again: erase the user once more`);
     }
-    for await (const record of this.#data.spending()) removed.push(record);
+    for await (const record of this.#data.keyedRecords()) removed.push(record);
     await this.#remove(removed);
     return removed.length;
   }

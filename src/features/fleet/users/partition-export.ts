@@ -22,23 +22,14 @@ import {
 } from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readState } from '../../flow/state-text.ts';
-import { findEnvelope, MESSAGE_TABLES } from './ownership.ts';
+import { findEnvelope } from './ownership.ts';
 import type { ExportedSignal } from './report.ts';
 import { findSignal } from './signals.ts';
+import { findMessageTable, MESSAGE_TABLES } from './tables.ts';
 import { loadSignal } from './traces.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
-/** Tables that are left out, because they only index or repeat what the others contain. */
-const BOOKKEEPING: ReadonlySet<string> = new Set([
-  'item',
-  'activity',
-  'result-age',
-  'result-hold',
-  'attribute',
-  'outbound',
-  STATE_TABLE,
-]);
 const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
 
 export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
@@ -53,7 +44,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
   const results = new Map<string, unknown>();
   const keep = (write: RecordWrite): void => {
     const { table, key, value } = write;
-    if (value === null || BOOKKEEPING.has(table) || isStepMarker(write)) return;
+    if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
     if (table !== STEP_TABLE) return void writes.set(`${table}/${key}`, write);
     const [[item, index], stored] = [parseStepKey(key), JSON.parse(value) as StepEntry];
     const step = sharedValues.restoreReadably(item, index, stored);
@@ -94,7 +85,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     }
   }
   for await (const [write] of data.records(MESSAGE_TABLES)) await add({ write, index: 0 }, null);
-  for await (const write of data.spending()) keep(write);
+  for await (const write of data.keyedRecords()) keep(write);
   const messages: UserExport['messages'][number][] = [];
   const records: Record<string, ExportedRecord[]> = {};
   for (const { table, key, value } of writes.values()) {

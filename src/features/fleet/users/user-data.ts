@@ -15,7 +15,6 @@ import {
   isKeyedByUser,
   PAYLOAD_TABLE,
   STATE_TABLE,
-  USER_SPENDING_TABLE,
   USER_TABLE,
   userFromSession,
   userPrefix,
@@ -32,6 +31,7 @@ import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
+import { USER_KEYED_TABLES } from './tables.ts';
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
@@ -128,10 +128,10 @@ export class UserData {
       }
   }
 
-  /** The records of what the user's messages have spent on each day. */
-  async *spending(): AsyncGenerator<StoredWrite> {
-    for await (const write of scanRecords(this.#store, [FLOW_ACTOR, USER_SPENDING_TABLE]))
-      if (this.#isOwnSpending(write)) yield write;
+  /** The records that have the user's hash in their key, such as their daily spending. */
+  async *keyedRecords(): AsyncGenerator<StoredWrite> {
+    for (const table of USER_KEYED_TABLES)
+      for await (const write of scanRecords(this.#store, [FLOW_ACTOR, table])) if (this.#hasUserInKey(write)) yield write;
   }
 
   async states(): Promise<FoundState[]> {
@@ -208,7 +208,7 @@ export class UserData {
    * user, that message's id is added to `ids`.
    */
   relationToUser(content: JournalPartContent): Relation | null {
-    if ('write' in content && (this.#isLinkedState(content.write) || this.#isOwnSpending(content.write))) return 'own';
+    if ('write' in content && (this.#isLinkedState(content.write) || this.#hasUserInKey(content.write))) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
     // So does a request to delete idle states.
@@ -245,8 +245,8 @@ export class UserData {
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
   }
 
-  #isOwnSpending({ table, key, value }: RecordWrite): boolean {
-    return table === USER_SPENDING_TABLE && value !== null && key.includes(`/${this.#subject.user}/`);
+  #hasUserInKey({ table, key, value }: RecordWrite): boolean {
+    return USER_KEYED_TABLES.includes(table) && value !== null && key.includes(`/${this.#subject.user}/`);
   }
 
   #isLinkedState(write: RecordWrite): boolean {

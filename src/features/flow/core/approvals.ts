@@ -4,10 +4,10 @@
  * gate does it again before a handler starts.
  */
 import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 import type { FlowMessage } from './run-payload.ts';
+import type { Effects } from './tables.ts';
 
 export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 

@@ -7,11 +7,12 @@
  * All are cold records. `out.read` requests such records, and they arrive as a later input of the actor.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
+import type { StoredRecord } from '../../../core/ports/index.ts';
 import type { View } from './items.ts';
 import type { FlowMessage } from './run-payload.ts';
 import type { Ending } from './steps.ts';
 import { deleteView, type ExpiredView } from './views.ts';
+import type { ColdEffects } from './tables.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';

@@ -11,11 +11,12 @@
  * - `spans` tracks which partitions work on an input. One of them, the `root`, stores the input's signals. Another partition
  * requests a signal with `want`, and sends back an unused one with `signal-returned`.
  */
-import type { ColdEffects, Context } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import { decodeMessageRecord } from './items.ts';
 import type { Partition } from './partition.ts';
 import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';
 import type { Workload } from './workload.ts';
+import type { ColdEffects } from './tables.ts';
 
 export class Arrivals {
   readonly #work: Workload;

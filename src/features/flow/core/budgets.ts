@@ -10,11 +10,11 @@
  * amount have to wait, and they may be granted less than they ask for.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import { type Budget, WHOLE } from './plan.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { defineContract } from '../../../core/protocol/contract.ts';
 import { Type } from '../../../core/protocol/schema.ts';
+import type { Effects } from './tables.ts';
 
 export type { Budget } from './plan.ts';
 

@@ -15,11 +15,12 @@
  * `recovery.retain` keeps a callee's progress or result, in case its caller repeats the call.
  */
 import type { Id } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import type { Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { pickProgress } from './retained.ts';
 import type { Ending } from './steps.ts';
+import type { ColdEffects } from './tables.ts';
 
 /** The table of the agents whose handlers have ever called `onAbort`. */
 export const COMPENSATING_TABLE = 'compensating';

@@ -9,11 +9,12 @@ import { flow } from '../../../core/contracts/index.ts';
 import type { MessageRoute } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import { READ_RECORDS_MAX } from '../../../core/ports/cold-records.ts';
-import type { ColdEffects, RecordsInput } from '../../../core/ports/index.ts';
+import type { RecordsInput } from '../../../core/ports/index.ts';
 import { decodeMessageRecord } from './items.ts';
 import { FLOW_ACTOR } from './plan.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, type Retained, type RetainedItems } from './retained.ts';
 import type { Transfer, TransferBatch } from './streams.ts';
+import type { ColdEffects } from './tables.ts';
 
 /** Has one record, the number of records in `COLD_RETAINED_TABLE`. An erasure in a stopped fleet can leave it too high. */
 export const COLD_COUNT_TABLE = 'retained-cold-count';

@@ -6,11 +6,12 @@
  * item is debounced, it has `since`, the start of its burst of messages.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { anonymousUser } from './users.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 export class Delays {
   readonly #work: Lifecycle;

@@ -6,7 +6,7 @@
  * JSON, or `#` and a hash if that is long. The user index (`USER_TABLE`) lists each state's writers: the users whose messages
  * have written it.
  */
-import type { ColdEffects, Context, RecordsInput } from '../../../core/ports/index.ts';
+import type { Context, RecordsInput } from '../../../core/ports/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
@@ -17,6 +17,7 @@ import { PARTS_MAX, STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner } from '.
 import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
 import type { Workload } from './workload.ts';
+import type { ColdEffects } from './tables.ts';
 
 export const ERASURE_READ = '#erasure ';
 

@@ -4,7 +4,7 @@
  * every write so far, so no message can come between the check and the deletion.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { ColdEffects, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { ExpiryRequest } from './expiry-request.ts';
 import type { Item } from './items.ts';
 import { isSystemAgent } from './plan.ts';
@@ -14,6 +14,7 @@ import type { Workload } from './workload.ts';
 import { hasThreads } from './threads.ts';
 import { type EndedView, type ExpiredView, VIEW_TABLE } from './views.ts';
 import { anonymousUser } from './users.ts';
+import type { ColdEffects } from './tables.ts';
 
 export const EXPIRE_READ = '#expire ';
 const VIEWS_READ = `${EXPIRE_READ}views `;

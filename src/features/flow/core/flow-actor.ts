@@ -14,15 +14,7 @@
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type {
-  ColdEffects,
-  ColdActor,
-  ColdActorInput,
-  Context,
-  LocalInput,
-  RecordsInput,
-  StoredRecord,
-} from '../../../core/ports/index.ts';
+import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
 import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
@@ -72,6 +64,7 @@ import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './vi
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
 import { namedUser, userFromSession, pickUser, pickWorkId, withUser, workIdFromSession } from './users.ts';
+import type { ColdEffects } from './tables.ts';
 
 /** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
 const STOPPED_TABLE = 'stopped';

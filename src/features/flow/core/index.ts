@@ -196,6 +196,7 @@ export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { personSession } from './person.ts';
 export { type Attributes, type InputOptions, encodeInputOptions } from './input-options.ts';
+export type { FLOW_TABLES } from './tables.ts';
 export type { OpenPart } from './open-parts.ts';
 export {
   ATTRIBUTE_TABLE,

@@ -4,7 +4,8 @@
  * The shard's plan supplies the implementation, so that other flows do not load it.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
+import type { Effects } from './tables.ts';
 
 export interface InstancePlan {
   /** The system agent through which every change passes. It has the shard's halt scopes. */

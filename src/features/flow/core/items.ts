@@ -6,14 +6,7 @@
  * stand-in is a local item that waits for the result of an item in another partition.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import {
-  type Effects,
-  NO_TRACE,
-  type TraceContext,
-  pickTraceContext,
-  type FailedAttempt,
-  unpackTrace,
-} from '../../../core/ports/index.ts';
+import { NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
@@ -21,6 +14,7 @@ import { readLane } from './layout.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 import type { ThreadPlace } from './threads.ts';
+import type { Effects } from './tables.ts';
 
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';

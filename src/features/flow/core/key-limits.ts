@@ -9,7 +9,6 @@
  * A shard with instances uses the same permits, all in one group whose key is the shard's name. See `instances.ts`.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
 import type { InstancePool } from './instances.ts';
 import type { Item } from './items.ts';
@@ -20,6 +19,7 @@ import type { KeyLimit } from './plan.ts';
 import { burstSize } from './rate.ts';
 import type { FlowMessage } from './run-payload.ts';
 import type { PermitTransfer } from './streams.ts';
+import type { Effects } from './tables.ts';
 
 /** Has a `Permit` under the key of each item that has requested one. */
 export const PERMIT_TABLE = 'permit';

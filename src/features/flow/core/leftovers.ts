@@ -3,11 +3,11 @@
  * signal that no handler read. Each report is a ledger entry, which the message's history shows, and an event for the log.
  */
 import type { Id, Millis } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { FlowEvent } from './events.ts';
 import type { Item } from './items.ts';
 import type { Leftovers } from './steps.ts';
 import { CALLBACK_PREFIX, type Signal, type Waits } from './waits.ts';
+import type { Effects } from './tables.ts';
 
 const NAMES_MAX = 8;
 

@@ -3,7 +3,7 @@
  * message at one agent. Cancellation, recovery, delays and per-key limits depend on this interface, which avoids import cycles.
  */
 import type { Id, Millis } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Approvals } from './approvals.ts';
 import type { Archive } from './archive.ts';
@@ -19,6 +19,7 @@ import type { FlowMessage } from './run-payload.ts';
 import type { Counters } from './status.ts';
 import type { Ending, Operation } from './steps.ts';
 import type { Waits } from './waits.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 /** How a message is routed. */
 export interface Route {

@@ -8,7 +8,7 @@
  * cancellation then goes to the partition that has answered with its id.
  */
 import type { Id, Json } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context, RecordsInput } from '../../../core/ports/index.ts';
+import type { Context, RecordsInput } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { RESULT_TABLE, type ResultRecord } from './archive.ts';
 import type { Item } from './items.ts';
@@ -18,6 +18,7 @@ import { type Ending, type MessageRequest, type MessageTarget, type Operation, o
 import type { RequestTransfer } from './streams.ts';
 import { sentSignalName, signalFieldKey, traceUser, USER_TABLE } from './user-index.ts';
 import type { Wait } from './waits.ts';
+import type { ColdEffects } from './tables.ts';
 
 /** The prefix of the reads of a child's stored result. */
 export const RESULT_READ = '#result ';

@@ -4,8 +4,8 @@
  * doubles nothing, however much later that is.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { ColdEffects } from '../../../core/ports/index.ts';
 import type { Origin } from './input-options.ts';
+import type { ColdEffects } from './tables.ts';
 
 export const ORIGIN_TABLE = 'origin';
 

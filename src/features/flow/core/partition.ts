@@ -3,7 +3,6 @@
  * others, and forwards messages and outputs to them as transfers (see `streams.ts`).
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { SharedBudgets } from './budgets.ts';
 import { decodeMessageRecord, encodeMessageRecord } from './items.ts';
 import { type Layout, OUTPUT_PARTITION } from './layout.ts';
@@ -11,6 +10,7 @@ import type { SharedLimits } from './agent-queue.ts';
 import { Spans } from './spans.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { type MessageTransfer, Streams } from './streams.ts';
+import type { Effects } from './tables.ts';
 
 const BACKLOG_MAX = 4_096; // unacknowledged transfers, which are held in memory
 

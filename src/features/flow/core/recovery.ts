@@ -10,7 +10,7 @@
  * - The *broker* is the system agent that hands a request to one of several shards.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
+import { type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
 import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
 import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
@@ -22,6 +22,7 @@ import type { Ending, StoredError } from './steps.ts';
 import { linkToUser } from './user-index.ts';
 import { discardStream } from './views.ts';
 import { encodeSession, pickUser } from './users.ts';
+import type { ColdEffects } from './tables.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();

@@ -4,10 +4,10 @@
  * called) is retained for as long as its caller may repeat the call. The step log stays in its own table.
  */
 import type { Id, Json } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { ItemRecord } from './items.ts';
 import type { FlowMessage } from './run-payload.ts';
 import type { Ending } from './steps.ts';
+import type { Effects } from './tables.ts';
 
 /** Has a `Retained` record under the key of each such item. */
 export const RETAINED_TABLE = 'retained';

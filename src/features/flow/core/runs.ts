@@ -17,9 +17,7 @@
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
   type Activity,
-  type ColdEffects,
   type Context,
-  type Effects,
   type Outcome,
   packTrace,
   sampledIds,
@@ -56,6 +54,7 @@ import { inheritedOptions, type Workload } from './workload.ts';
 import { encodeSession, pickUser, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
 import { hasThreads } from './threads.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);

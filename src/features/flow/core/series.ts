@@ -4,11 +4,11 @@
  * subtracts one sample from the next. Each time range is a ring buffer of records, so storage is bounded.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import { QuantileSketch } from '../../../core/structures/quantile.ts';
 import { type Amount, ZERO } from './budgets.ts';
 import { isSystemAgent, WHOLE } from './plan.ts';
 import type { Counters } from './status.ts';
+import type { Effects } from './tables.ts';
 
 /** Has a `Sample` under `<range>/<agent>/<slot>`. Its records stay on disk. */
 export const SAMPLE_TABLE = 'sample';

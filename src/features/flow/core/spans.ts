@@ -10,10 +10,10 @@
  * partition asks the root for it with a `want`.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { Streams } from './streams.ts';
 import { LINGER_MS, matchesSignal, type RemoteWaits } from './waits.ts';
+import type { Effects } from './tables.ts';
 
 export const SPAN_TABLE = 'span';
 export const WANT_TABLE = 'want';

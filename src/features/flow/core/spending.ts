@@ -6,9 +6,9 @@
  * whenever it no longer has those in memory. A reader sums all records of a day.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { type Amount, type Spend, type SpendDetails, toAmount, ZERO } from './budgets.ts';
+import type { Effects } from './tables.ts';
 
 /** Has a `SpendingRecord` under `<day>/<batch>.<number>`. */
 export const SPENDING_TABLE = 'spending';

@@ -6,7 +6,7 @@
  * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as canonical JSON.
  */
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
+import type { Effects } from './tables.ts';
 
 export const STATE_TABLE = 'state';
 /** The table of the agents that have ever stored state. Other agents skip the read for each message. */

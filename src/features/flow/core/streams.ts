@@ -6,10 +6,10 @@
  * An item is one message at one agent, and a callee is an item that another item has called.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { Amount } from './budgets.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Ending, MessageTarget, StoredError } from './steps.ts';
+import type { Effects } from './tables.ts';
 
 /** Has each unacknowledged transfer under `<destination>/<number>`. */
 export const OUTBOUND_TABLE = 'outbound';

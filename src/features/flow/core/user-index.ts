@@ -17,11 +17,11 @@
  *   output-marks                 for a retention: the number of the last output at a few points in time
  */
 import { canonicalJson, type Json, sha256Hex, splitScopedKey } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { decodeInputOptions } from './input-options.ts';
 import type { FlowMessage } from './run-payload.ts';
+import type { Effects } from './tables.ts';
 
 export const USER_TABLE = 'user';
 

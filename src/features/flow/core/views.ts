@@ -7,13 +7,13 @@
  * item has ended, for as long as results are. An item that uses none of these features has no view.
  */
 import { canonicalJson, getField, type Json, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { Attributes } from './input-options.ts';
 import type { Item, Items, View } from './items.ts';
 import type { Ending, StreamWrite } from './steps.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { THREAD_NAME, threadIndexKeys } from './threads.ts';
 import { anonymousUser } from './users.ts';
+import type { Effects } from './tables.ts';
 
 /** Has an `EndedView` under `<id>/<agent>`, and the status as JSON text under `<id>/<agent>/status`. */
 export const VIEW_TABLE = 'view';

@@ -9,7 +9,6 @@
  * it.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
 import {
@@ -22,6 +21,7 @@ import {
   type StoredError,
 } from './steps.ts';
 import { signalFieldKey, USER_TABLE } from './user-index.ts';
+import type { Effects } from './tables.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';

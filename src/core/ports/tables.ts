@@ -1,0 +1,40 @@
+/** How an actor declares whose data each of its tables holds. The erasure and the export of an end user follow these declarations. */
+import type { Json } from '../kernel/index.ts';
+import type { Effects } from './actor.ts';
+
+/** Each record belongs to a message, and so to that message's user. */
+export interface MessageTable {
+  readonly owner: 'message';
+  /** Where a record names its message. `fields` are the value's `id` and `message`. The last four are types of value. */
+  readonly idIn: 'key' | 'key-after-time' | 'key-after-slash' | 'fields' | 'output' | 'transfer' | 'envelope' | 'dead-letter';
+  /**
+   * - `running`: a record means that its message has not ended, so an erasure waits for it.
+   * - `open`: other unfinished work, which an erasure stops first.
+   * - `attached`: the actor deletes the record together with that work.
+   * - `finished`: the record outlives its message, and an erasure deletes it. The actor must keep no copy in memory.
+   */
+  readonly lifetime: 'running' | 'open' | 'attached' | 'finished';
+  /** False if the table only indexes or repeats what others contain. */
+  readonly isExported: boolean;
+}
+
+/** Each record has `/<hash of its user>/` in its key. */
+export interface UserTable {
+  readonly owner: 'user';
+}
+
+/** A table that erasure and export skip. */
+export interface UnownedTable {
+  readonly owner: 'none';
+  readonly reason: string;
+}
+
+/** The names in `Tables`. It fails to compile unless each declaration is `Allowed`. */
+export type DeclaredTable<Tables extends Readonly<Record<string, Allowed>>, Allowed> = keyof Tables & string;
+
+/** The effects of an actor that writes only to the given tables. */
+export interface TableEffects<Table extends string> extends Effects {
+  put(table: Table, key: string, value: Json | null): void;
+  /** A deletion stores no data, so its table may be one that a request names. */
+  put(table: string, key: string, value: null): void;
+}
