@@ -50,6 +50,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     expect(await cli(place, 'verify', '--all')).toMatchObject({ code: 1, out: expect.stringContaining('differs') });
   });
 
+  it('the name of a signal that was awaited in another partition is erased', async () => {
+    const Confirm = defineContract('confirm', Type.Object({ name: Type.String() }), { orderingKey: 'name' });
+    const names = Array.from({ length: 6 }, (_, index) => `quixobar-${index}`);
+    const desk = agent('desk', { inputs: [Tell], outputs: [Confirm] }, (_, ctx) => {
+      for (const name of names) ctx.emit(Confirm, { name });
+    });
+    const waiter = agent('waiter', { inputs: [Confirm] }, async ({ name }, ctx) => void (await ctx.waitForSignal(name)));
+    const place = await newPlace();
+    const app = await place.open(fleet({ name: 'shop', agents: [desk, waiter] }));
+    await app.send(Tell, { who: 'ann', text: '' });
+    const { database } = await place.cluster.link();
+    await expect.poll(() => database.query(`SELECT 1 FROM skein.record WHERE "table" = 'want'`), PATIENTLY).not.toEqual([]);
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await place.holders('quixobar')).toEqual([]);
+    await expectVerified(place);
+  });
+
   it("pruning reaches a node's policy log", async () => {
     const place = await newPlace();
     await visit(await place.open(shop()), 'ann', 'Quixobar');

@@ -5,8 +5,20 @@ import type { Effects } from './actor.ts';
 /** Each record belongs to a message, and so to that message's user. */
 export interface MessageTable {
   readonly owner: 'message';
-  /** Where a record names its message. `fields` are the value's `id` and `message`. The last four are types of value. */
-  readonly idIn: 'key' | 'key-after-time' | 'key-after-slash' | 'fields' | 'output' | 'transfer' | 'envelope' | 'dead-letter';
+  /**
+   * Where a record names its message. `fields` are the value's `id` and `message`. The last four are types of value.
+   * With `key-before-text`, the rest of the key may quote the user, so the journal's deletions are erased too.
+   */
+  readonly idIn:
+    | 'key'
+    | 'key-after-time'
+    | 'key-after-slash'
+    | 'key-before-text'
+    | 'fields'
+    | 'output'
+    | 'transfer'
+    | 'envelope'
+    | 'dead-letter';
   /**
    * - `running`: a record means that its message has not ended, so an erasure waits for it.
    * - `open`: other unfinished work, which an erasure stops first.

@@ -113,8 +113,9 @@ async function addPartition(
   const rows = new Map<string, JournalRow>();
   // Several inputs can share a journal row, so deduplicate the rows by their primary key.
   for (const row of found.inputs.map(sourceJournalRow)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
+  const isDeletion = (content: JournalPartContent): boolean => 'write' in content && content.write.value === null;
   const isShown = (content: JournalPartContent): boolean =>
-    !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
+    !isDeletion(content) && !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
   await addCommits(proof, partition, [...rows.values()], isShown);
   for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
     if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))

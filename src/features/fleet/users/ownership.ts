@@ -42,9 +42,10 @@ export function idsOfContent(content: JournalPartContent): string[] {
   return input.kind === 'message' ? idsOfEnvelope(input.envelope) : 'key' in input ? idsIn(input.key) : [];
 }
 
-/** The ids of the messages that a record is about. A deletion has no content, and so is about none. */
+/** The ids of the messages that a record is about. A deletion is about none, unless its key may quote the user. */
 export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
   const declaration = findMessageTable({ room, table });
+  if (declaration?.idIn === 'key-before-text') return [key.slice(0, key.indexOf('/'))];
   if (value === null || declaration === undefined) return [];
   switch (declaration.idIn) {
     case 'output':

@@ -20,6 +20,7 @@ export const FLOW_TABLES = {
   'retained-cold-key': { owner: 'message', idIn: 'key', lifetime: 'open', isExported: true },
   payload: { owner: 'message', idIn: 'key', lifetime: 'attached', isExported: true },
   step: { owner: 'message', idIn: 'key', lifetime: 'attached', isExported: true },
+  want: { owner: 'message', idIn: 'key-before-text', lifetime: 'attached', isExported: false },
   result: { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: true },
   'result-age': { owner: 'message', idIn: 'key-after-time', lifetime: 'finished', isExported: false },
   'result-hold': { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: false },
@@ -55,7 +56,6 @@ export const FLOW_TABLES = {
   stateful: { owner: 'none', reason: 'names of agents' },
   stopped: { owner: 'none', reason: 'one flag' },
   stream: { owner: 'none', reason: 'transfer numbers' },
-  want: { owner: 'none', reason: "the names of awaited signals without their data, until the input's work ends" },
 } as const;
 
 /** Erasure has steps of its own for agent states and the user index, so no other table can have their owners. */
