@@ -24,7 +24,7 @@ export function remarkText({ by, text, path, line }: Remark, label?: number): st
 /** The hunk of a comment and what was said in its thread before, in at most `charsMax` characters. It follows the comment. */
 export function threadContext(remark: Remark, remarks: readonly Remark[], charsMax: number): string {
   const { hunk = '', thread, unread = 0 } = remark;
-  const before = remarks.slice(0, remarks.indexOf(remark)).filter((one) => thread !== undefined && one.thread === thread);
+  const before = remarks.slice(0, remarks.indexOf(remark)).filter((earlier) => thread !== undefined && earlier.thread === thread);
   const said = before.flatMap(({ by, text }) => (text === '' ? [] : `${by}: ${text}`)).join('\n');
   const parts = [
     hunk === '' ? '' : `The diff up to that line:\n${fenced(ending(hunk, HUNK_CHARS_MAX))}`,

@@ -30,7 +30,7 @@ export function commandAction(state: TicketState, observation: Observation, rule
       return { is: 'post', posts: [post], handles, ...(outcome.changes && { changes: outcome.changes }) };
     }
   }
-  const strangers = [...new Map(observation.refusedCommands.map((one) => [`stranger/${one.by}`, one]))];
+  const strangers = [...new Map(observation.refusedCommands.map((refused) => [`stranger/${refused.by}`, refused]))];
   const [id, stranger] = strangers.slice(0, STRANGERS_ANSWERED_MAX).find(([key]) => !isHandled(state, key)) ?? [];
   if (stranger === undefined || !observation.isActive) return round;
   const answer = `commands of ${code(stranger.by || 'a deleted account')} are ignored, because that account is not in \`watch.people\`.`;

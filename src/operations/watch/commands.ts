@@ -20,47 +20,59 @@ export interface ParsedComment {
 export const BUDGET_USD_MAX = 1_000_000;
 const PREFIX = /^\s*(?:@[\w.[\]-]+[\s,:]+)?`?\/skein(?=$|[\s`:,])[\s:,]*/i;
 const FENCE = /^ {0,3}(`{3,}|~{3,})/;
+const RETRY = /^retry(?![\w-])[`.!,:]*/i;
+const APPROVE = /^approve(?![\w-])[ \t]*`?([0-9a-f]{7,64}\b)?[`.!,:]*/i;
 const BUDGET = /^budget\s+\$?(\d+(?:\.\d+)?)(?:\s*(?:usd|\$))?$/i;
-const NAMES = ['retry', 'approve', 'reject', 'budget', 'status', 'help'];
+const COMMAND_NAMES = ['retry', 'approve', 'reject', 'budget', 'status', 'help'];
 
 /** `account` is Skein's account on the forge, or the empty string. Quotations and code blocks address nobody. */
 export function parseComment(comment: string, account: string): ParsedComment {
   const lines = comment.split(/\r?\n/);
-  const prose = proseLines(lines);
-  const at = prose.find((i) => PREFIX.test(lines[i]!));
-  if (at === undefined) {
-    const isMentioned = account !== '' && prose.some((i) => mentions(lines[i]!, account));
+  const proseIndexes = indexesOutsideQuotesAndCode(lines);
+  const commandIndex = proseIndexes.find((i) => PREFIX.test(lines[i]!));
+  if (commandIndex === undefined) {
+    const isMentioned = account !== '' && proseIndexes.some((i) => mentions(lines[i]!, account));
     return { command: null, text: comment.trim(), address: isMentioned ? 'mention' : null };
   }
-  const line = lines[at]!.replace(PREFIX, '');
-  const withLine = (rest: string): string => lines.with(at, rest).join('\n').trim();
-  const [retry] = /^retry(?![\w-])[`.!,:]*/i.exec(line) ?? [];
-  if (retry !== undefined) return { command: { name: 'retry' }, text: withLine(line.slice(retry.length)), address: 'prefix' };
-  const [approve, change] = /^approve(?![\w-])[ \t]*`?([0-9a-f]{7,64}\b)?[`.!,:]*/i.exec(line) ?? [];
-  if (approve !== undefined) {
-    const named = change === undefined ? {} : { change: change.toLowerCase() };
-    return { command: { name: 'approve', ...named }, text: withLine(line.slice(approve.length)), address: null };
+  const afterPrefix = lines[commandIndex]!.replace(PREFIX, '');
+  const hasTextBelow = lines.slice(commandIndex + 1).some((line) => line.trim() !== '');
+  const parsed = parseCommandLine(afterPrefix, hasTextBelow);
+  return { ...parsed, text: lines.with(commandIndex, parsed.text).join('\n').trim() };
+}
+
+function parseCommandLine(line: string, hasTextBelow: boolean): ParsedComment {
+  if (RETRY.test(line)) return { command: { name: 'retry' }, text: line.replace(RETRY, ''), address: 'prefix' };
+  const approval = APPROVE.exec(line);
+  if (approval !== null) {
+    const change = approval[1]?.toLowerCase();
+    const command: Command = change === undefined ? { name: 'approve' } : { name: 'approve', change };
+    return { command, text: line.replace(APPROVE, ''), address: null };
   }
+  const command = parseWholeLineCommand(line, hasTextBelow);
+  return command === null ? { command, text: line, address: 'prefix' } : { command, text: '', address: null };
+}
+
+/** Returns null if the line is an instruction for the agent. */
+function parseWholeLineCommand(line: string, hasTextBelow: boolean): Command | null {
   const words = line
     .replaceAll('`', '')
     .trim()
     .replace(/[.!?]+$/, '');
   const usd = Number(BUDGET.exec(words)?.[1]);
-  if (usd <= BUDGET_USD_MAX) return { command: { name: 'budget', usd }, text: withLine(''), address: null };
+  if (usd <= BUDGET_USD_MAX) return { name: 'budget', usd };
   const name = words.toLowerCase();
+  if (name === 'status' || name === 'help') return { name };
+  if (/^budget\b/.test(name)) return { name: 'help', unknown: words };
   // The instruction, or the reason for a rejection, may be on the lines that follow.
-  const hasMore = lines.slice(at + 1).some((one) => one.trim() !== '');
-  const isCommand = name === 'status' || name === 'help' || /^budget\b/.test(name) || (isCommandLike(name) && !hasMore);
-  if (!isCommand) return { command: null, text: withLine(line), address: 'prefix' };
-  const isKnown = name === 'reject' || name === 'status' || name === 'help';
-  const command: Command = isKnown ? { name } : { name: 'help', ...(words === '' ? {} : { unknown: words }) };
-  return { command, text: withLine(''), address: null };
+  if (hasTextBelow || !isCommandLike(name)) return null;
+  if (name === 'reject') return { name };
+  return words === '' ? { name: 'help' } : { name: 'help', unknown: words };
 }
 
 /** One word is a command, perhaps a mistyped one. With a hash or a number, it is work for the agent unless it resembles a command. */
 function isCommandLike(words: string): boolean {
   const [, word, argument] = /^([a-z-]*)(\s+\$?[\da-f.]+)?$/.exec(words) ?? [];
-  return word !== undefined && (argument === undefined || NAMES.some((name) => editDistance(word, name) <= 1));
+  return word !== undefined && (argument === undefined || COMMAND_NAMES.some((name) => editDistance(word, name) <= 1));
 }
 
 /** The name by which people mention an account. That of an app has no `[bot]`. */
@@ -73,14 +85,13 @@ function mentions(line: string, account: string): boolean {
   return found.some((name) => name.toLowerCase() === mentionName(account));
 }
 
-/** The indexes of the lines outside quotations and fenced code. */
-function proseLines(lines: readonly string[]): number[] {
-  let fence: string | null = null;
+function indexesOutsideQuotesAndCode(lines: readonly string[]): number[] {
+  let openFence: string | null = null;
   return lines.flatMap((line, i) => {
     const marker = FENCE.exec(line)?.[1];
-    if (fence === null && marker === undefined) return /^\s*>/.test(line) ? [] : i;
-    if (fence === null) fence = line.trim().slice(marker!.length).includes('`') ? null : marker!;
-    else if (marker?.startsWith(fence) === true) fence = null;
+    if (openFence === null && marker === undefined) return /^\s*>/.test(line) ? [] : i;
+    if (openFence === null) openFence = line.trim().slice(marker!.length).includes('`') ? null : marker!;
+    else if (marker?.startsWith(openFence) === true) openFence = null;
     return [];
   });
 }

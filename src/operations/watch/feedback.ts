@@ -5,7 +5,7 @@ import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
 import { ANSWER_IN_THREADS, editText, remarkText, threadContext } from './agent-text.ts';
 import { BASE_RESULT_MS, blockingChecks, isFixedOnBase, unreportedFailures } from './ci-rules.ts';
 import { needsPersonsRebase, type Open, updateKey } from './merge-rules.ts';
-import { isPlain, type Observation, type Remark } from './observation.ts';
+import { isGeneralComment, type Observation, type Remark } from './observation.ts';
 import { type Action, type Rules, wait } from './rules.ts';
 import { type Handled, isHandled, lastReply, type Listener, type TicketState } from './ticket-state.ts';
 import { commentKey, listed, refusalComment } from './ticket-text.ts';
@@ -37,7 +37,7 @@ export function firstRound(state: TicketState, observation: Observation, reportI
       .slice(0, TITLE_CHARS_MAX)
       .toWellFormed();
   if (title === undefined) return wait({ state: 'needs-description' }, { handles: { remarks: reportIds } });
-  const text = [description?.text ?? '', ...remarks.map((one) => remarkText(one))].join(SEPARATOR).trim();
+  const text = [description?.text ?? '', ...remarks.map((remark) => remarkText(remark))].join(SEPARATOR).trim();
   if (text.length > TEXT_CHARS_MAX)
     return wait({
       state: 'unusable',
@@ -192,7 +192,7 @@ function unreadMessages(state: TicketState, { remarks }: Observation): Remark[] 
   return remarks.filter((remark) => {
     if (remark.text === '' || isHandled(state, remark.id)) return false;
     if (remark.review === 'approved' || state.seen?.approvals[remark.id] !== undefined) return remark.address === 'prefix';
-    return !isPlain(remark) || state.accepted?.includes(remark.id) === true;
+    return !isGeneralComment(remark) || state.accepted?.includes(remark.id) === true;
   });
 }
 

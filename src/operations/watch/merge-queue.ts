@@ -25,7 +25,7 @@ const TURN_MS = 60 * 60_000;
 export function changeQueue(ctx: AgentContext<QueueState>, ticket: string, isJoining: boolean): QueuePlace {
   const [first] = ctx.state.tickets;
   const isExpired = isJoining && first !== undefined && first !== ticket && ctx.now >= ctx.state.until;
-  const tickets = ctx.state.tickets.filter((one) => (one === ticket ? isJoining : !isExpired || one !== first));
+  const tickets = ctx.state.tickets.filter((queued) => (queued === ticket ? isJoining : !isExpired || queued !== first));
   if (isJoining && !tickets.includes(ticket)) tickets.push(ticket);
   const [next] = tickets;
   const until = next === first ? ctx.state.until : ctx.now + TURN_MS;

@@ -9,7 +9,7 @@ import type { CodingVerdict } from '../coding/contract.ts';
 import { blockingChecks, namesRequiredChecks } from './ci-rules.ts';
 import type { Observation, Remark } from './observation.ts';
 import { type Action, type Rules, wait, type WaitAction } from './rules.ts';
-import { lastReply, type Seen, type TicketState } from './ticket-state.ts';
+import { lastReply, type LastSeenPull, type TicketState } from './ticket-state.ts';
 import { code, listed, RETRY } from './ticket-text.ts';
 
 /** If some CI checks have passed on a commit, those that only the previous commit had are awaited for this long. */
@@ -134,7 +134,7 @@ function objection({ pull, branch, blockers, remarks, withheld, objectors }: Ope
   if (requesters.length + objectors.length > 0)
     return awaits(`the approval of everyone who requested changes: ${listed([...requesters, ...objectors])}`);
   // A comment was withheld, and no trusted remark has followed it.
-  if (withheld.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
+  if (withheld.some(({ at }) => at !== null && remarks.every((remark) => remark.at <= at)))
     return awaits('a new comment in place of the edited one');
   const checks = blockingChecks(pull);
   const failed = checks.flatMap(({ name, state, onBase }) => (state === 'failed' && onBase !== 'failed' ? name : []));
@@ -146,7 +146,7 @@ function objection({ pull, branch, blockers, remarks, withheld, objectors }: Ope
 }
 
 /** The wait for CI that is running or has yet to start, or null. No checks at all is no pass if the previous commit had some. */
-function runningCi(pull: Open['pull'], { expected, since }: Seen, now: number): WaitAction | null {
+function runningCi(pull: Open['pull'], { expected, since }: LastSeenPull, now: number): WaitAction | null {
   const { checks, missingChecks = [] } = pull;
   const pending = checkNames(blockingChecks(pull), 'pending');
   if (pending.length > 0) return awaitsInQueue(`CI to pass: ${listed(pending)}`);
@@ -167,7 +167,7 @@ function runningCi(pull: Open['pull'], { expected, since }: Seen, now: number): 
 }
 
 /** The wait for a person if the merge would bring in commits that are not the ticket's, or null. */
-function foreignCommits({ carriedFrom }: BranchFacts, seen: Seen, approvals: readonly Remark[]): WaitAction | null {
+function foreignCommits({ carriedFrom }: BranchFacts, seen: LastSeenPull, approvals: readonly Remark[]): WaitAction | null {
   const { base, approvalsOfEarlierBase } = seen;
   if (carriedFrom.includes(base))
     return awaits(
@@ -182,7 +182,7 @@ function foreignCommits({ carriedFrom }: BranchFacts, seen: Seen, approvals: rea
 /** Each person's latest approval or request for changes. */
 function latestDecisions(remarks: readonly Remark[]): Remark[] {
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
-  return [...new Map(decisions.map((one) => [one.by, one])).values()];
+  return [...new Map(decisions.map((decision) => [decision.by, decision])).values()];
 }
 
 function checkNames(checks: readonly CommitCheck[], state: CommitCheck['state']): string[] {

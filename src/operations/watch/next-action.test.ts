@@ -448,3 +448,18 @@ test("counts a round without a commit in the status comment, where an agent's te
   const states = [NEW_TICKET, after({ askedAt: 1 }, HEAD), after({ askedAt: 1 }, OLD), after({ isSync: true }, HEAD)];
   expect(states.map(count)).toEqual([0, 1, 0, 0]);
 });
+
+const editedDescription = { text: 'Changed', authors: ['owner', 'stranger'] };
+
+test.for([
+  ['comment before the first round', { comments: [edited] }, null, true],
+  ['comment after the first round', { comments: [edited] }, description, true],
+  ['description before the first round', editedDescription, null, false],
+  ['description after the first round', editedDescription, description, true],
+])('a withheld %s is reported once, by a comment or else by the status', async ([, ticket, task, isPosted]) => {
+  const first = await decide({ ticket, state: { task } });
+  const report = { is: 'post', posts: [{ place: 'ticket' }], handles: { remarks: [expect.stringMatching(/\/withheld$/)] } };
+  expect(first).toMatchObject(isPosted ? report : { is: 'wait' });
+  const second = await decide({ ticket, state: { task }, handled: first.handles });
+  expect(second.is).not.toBe('post');
+});

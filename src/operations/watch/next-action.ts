@@ -56,7 +56,7 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const { error } = observation.settings ?? {};
   if (error !== undefined) return wait({ state: 'unusable', error, isInSettings: true });
   if (problem !== undefined) return wait({ state: 'unusable', error: problem });
-  if (state.task === null) return firstRound(state, observation, withheld.map(reportId));
+  if (state.task === null) return firstRound(state, observation, withheld.map(withheldReportId));
   if (verdict === null || state.isInterrupted) {
     const cause = state.isRetried ? '/skein retry' : 'work that was interrupted';
     return roundForComments(state, observation) ?? { is: 'round', cause, handles: {} };
@@ -65,7 +65,10 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
   if (state.recoveredUntil !== undefined) return passOverRecovered(state, observation, state.recoveredUntil);
-  const [action, comments] = [catchUp(state, observation, verdict) ?? command, roundForComments(state, observation)];
+  const [action, comments] = [
+    roundForOutsideChange(state, observation, verdict) ?? command,
+    roundForComments(state, observation),
+  ];
   if (action?.is === 'inspect') return action;
   const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
   if (answer !== null || action !== null) return answer ?? action!;
@@ -90,8 +93,11 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
 }
 
-/** Starts a round without a message if the ticket's run or branch has changed since the last verdict. */
-function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observation, verdict: CodingVerdict): Action | null {
+function roundForOutsideChange(
+  { handled }: TicketState,
+  { runVersion, pull, branch }: Observation,
+  verdict: CodingVerdict,
+): Action | null {
   if (runVersion !== null && runVersion !== verdict.version && runVersion !== handled.runVersion)
     return { is: 'round', cause: `a change in run ${verdict.run}`, handles: { runVersion } };
   const { branchHead = verdict.commit } = verdict;
@@ -126,7 +132,7 @@ function passOverRecovered(state: TicketState, { remarks, description }: Observa
 /** Posts the agent's answer wherever it was asked. `isAskedNext` means that it is a question, which the status posts at `place`. */
 function postAnswer({ answer, listeners = [], place }: TicketState, isAskedNext: boolean): Action | null {
   if (answer == null) return null;
-  const posts = [...new Map(listeners.map((one) => [`${one.place} ${one.thread}`, one])).values()]
+  const posts = [...new Map(listeners.map((listener) => [`${listener.place} ${listener.thread}`, listener])).values()]
     .filter(({ isQuiet }) => isQuiet !== true || answer.commit === null)
     .filter(({ thread, place: where }) => !isAskedNext || thread !== place?.thread || where !== place?.place)
     .map(({ label, isQuiet: _isQuiet, ...where }) => ({
@@ -145,14 +151,13 @@ function unreadWithheld(state: TicketState, { withheld }: Observation): Withheld
 
 /** Reports each withheld text once. Before the first round, the ticket's status reports a withheld description instead. */
 function reportWithheld(state: TicketState, withheld: readonly Withheld[]): Action | null {
-  const found = withheld.find((one) => !isHandled(state, reportId(one)) && (one.at !== null || state.task !== null));
+  const found = withheld.find((text) => !isHandled(state, withheldReportId(text)) && (text.at !== null || state.task !== null));
   if (found === undefined) return null;
-  const handles = { remarks: [reportId(found)] };
+  const handles = { remarks: [withheldReportId(found)] };
   const post = { place: 'ticket', key: commentKey('withheld', handles), markdown: withheldComment(found) } as const;
   return { is: 'post', posts: [post], handles };
 }
 
-/** The id that is stored as handled once the withheld text has been reported on the ticket. */
-function reportId({ id }: Withheld): string {
+function withheldReportId({ id }: Withheld): string {
   return `${id}/withheld`;
 }

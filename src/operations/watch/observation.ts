@@ -48,7 +48,7 @@ export interface Withheld {
   readonly by: string;
   /** When the comment was written. Null for the ticket's title and description. */
   readonly at: number | null;
-  /** True for a plain comment on the pull request, which is addressed to nobody. */
+  /** True if it has no command and `isGeneralComment` holds. Journals store the field under this name. */
   readonly isPlain?: boolean;
 }
 
@@ -122,18 +122,24 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   // A named person wrote the text, but someone else edited it or may have.
   const isWithheld = (text: Authored): boolean => isNamed(text.authors[0] ?? '') && !isTrusted(text);
   const all: PlacedComment[] = [
-    ...(ticket?.comments ?? []).map((one) => ({ ...one, place: 'ticket' as const })),
-    ...comments.map((one) => ({ ...one, place: 'pull' as const })),
+    ...(ticket?.comments ?? []).map((comment) => ({ ...comment, place: 'ticket' as const })),
+    ...comments.map((comment) => ({ ...comment, place: 'pull' as const })),
   ].toSorted((a, b) => a.at - b.at);
-  const withheld: Withheld[] = all.filter(isWithheld).map((one) => {
-    const { command, address } = parseComment(one.text, account);
-    return { id: one.id, by: one.authors[0]!, at: one.at, isPlain: command === null && isPlain({ ...one, address }) };
+  const withheld: Withheld[] = all.filter(isWithheld).map((comment) => {
+    const { command, address } = parseComment(comment.text, account);
+    return {
+      id: comment.id,
+      by: comment.authors[0]!,
+      at: comment.at,
+      isPlain: command === null && isGeneralComment({ ...comment, address }),
+    };
   });
   if (ticket !== null && isWithheld(ticket)) withheld.push({ id: descriptionId(ticket), by: ticket.authors[0]!, at: null });
   const fromStrangers = all.filter(({ authors }) => !isNamed(authors[0] ?? ''));
   const decisions = fromStrangers.filter(({ review }) => review === 'approved' || review === 'changes-requested');
   // A named person's `/skein retry` confirms a label whose author is unknown.
-  const isConfirmation = (one: Comment): boolean => isTrusted(one) && parseComment(one.text, account).command?.name === 'retry';
+  const isConfirmation = (comment: Comment): boolean =>
+    isTrusted(comment) && parseComment(comment.text, account).command?.name === 'retry';
   const labelledBy = ticket?.labelledBy || (all.find(isConfirmation)?.authors[0] ?? '');
   const isLabelTrusted = ticket !== null && (isNamed(labelledBy) || (isStarted && labelledBy === ''));
   const activation = ticket?.isActive === true ? activationOf({ ...ticket, labelledBy }, isLabelTrusted) : null;
@@ -149,12 +155,12 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     blockers: ticket?.blockers ?? [],
     ...(ticket?.closedBlockers === undefined ? {} : { needs: ticket.closedBlockers.map(taskKey) }),
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
-    remarks: all.flatMap((one, at) => {
+    remarks: all.flatMap((comment, index) => {
       // A request for changes stays in force even if someone else edits it. Only its text is dropped.
-      if (isWithheld(one) && one.review === 'changes-requested') return toRemarks({ ...one, text: '' }, account, 0);
-      if (!isTrusted(one)) return [];
-      const before = one.thread === undefined ? [] : all.slice(0, at).filter(({ thread }) => thread === one.thread);
-      return toRemarks(one, account, before.filter((other) => !isTrusted(other)).length);
+      if (isWithheld(comment) && comment.review === 'changes-requested') return toRemarks({ ...comment, text: '' }, account, 0);
+      if (!isTrusted(comment)) return [];
+      const before = comment.thread === undefined ? [] : all.slice(0, index).filter(({ thread }) => thread === comment.thread);
+      return toRemarks(comment, account, before.filter((other) => !isTrusted(other)).length);
     }),
     withheld,
     refusedCommands: fromStrangers
@@ -163,8 +169,8 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     pull: pullWithComments === null ? null : (pull as Observation['pull']),
     ...(pullWithComments?.mergeQueue !== undefined && forge?.enqueue !== undefined && { usesForgeQueue: true }),
     reopenedByStranger: reopenedBy === undefined || isNamed(reopenedBy) ? null : reopenedBy,
-    objectors: [...new Map(decisions.map((one) => [one.authors[0] ?? '', one]))].flatMap(([by, { review, isFromWriter }]) =>
-      review === 'changes-requested' && isFromWriter === true ? by : [],
+    objectors: [...new Map(decisions.map((decision) => [decision.authors[0] ?? '', decision]))].flatMap(
+      ([by, { review, isFromWriter }]) => (review === 'changes-requested' && isFromWriter === true ? by : []),
     ),
     account,
     runVersion: (await sources.runVersions()).get(taskKey(id)) ?? null,
@@ -172,7 +178,12 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
 }
 
 /** Whether a comment is on the pull request as a whole, requests no changes, and is not addressed to the agent. */
-export function isPlain({ place, path, review, address }: Pick<Remark, 'place' | 'path' | 'review' | 'address'>): boolean {
+export function isGeneralComment({
+  place,
+  path,
+  review,
+  address,
+}: Pick<Remark, 'place' | 'path' | 'review' | 'address'>): boolean {
   return place === 'pull' && path === undefined && review !== 'changes-requested' && address == null;
 }
 

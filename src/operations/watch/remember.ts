@@ -2,62 +2,94 @@
  * Records the few facts that the forge's current state cannot tell later: which comments were written while the agent's question
  * was open, which commit an approval was for, which CI checks the previous commit had, and which failures the base had too.
  */
-import { isPlain, type Observation, type Remark } from './observation.ts';
+import { isGeneralComment, type Observation, type Remark } from './observation.ts';
 import type { Rules } from './rules.ts';
-import { isHandled, type Seen, type TicketState, withHandled } from './ticket-state.ts';
+import { isHandled, type LastSeenPull, type TicketState, withHandled } from './ticket-state.ts';
+
+type Pull = NonNullable<Observation['pull']>;
 
 export function remember(state: TicketState, observation: Observation, rules: Rules, now: number): TicketState {
-  const { pull, remarks, withheld } = observation;
+  const { pull, remarks } = observation;
   if (pull === null) return state;
-  const seen = see(state, pull, remarks, rules, now);
+  const seen = updateLastSeen(state, pull, remarks, rules, now);
+  const { forAgent, ignored } = triageGeneralComments(state, observation, rules, seen.approvals);
+  const stillPending = (state.accepted ?? []).filter((id) => !isHandled(state, id));
+  return { ...withHandled(state, { noted: ignored }), accepted: [...stillPending, ...forAgent], seen };
+}
+
+/**
+ * A general comment is addressed to nobody, so it may be talk between people. Each is judged once, when it first appears, so that
+ * a later question from the agent does not turn earlier talk into its answer. Returns the comments' ids.
+ */
+function triageGeneralComments(
+  state: TicketState,
+  { remarks, withheld, settings }: Observation,
+  rules: Rules,
+  approvals: LastSeenPull['approvals'],
+): { readonly forAgent: string[]; readonly ignored: string[] } {
   const isNew = (id: string): boolean => !isHandled(state, id) && state.accepted?.includes(id) !== true;
-  const plain = remarks.filter((one) => one.text !== '' && isPlain(one) && isNew(one.id) && !(one.id in seen.approvals));
-  // A review's summary belongs to its line comments.
-  const hasLineComments = ({ review, by, at }: Remark): boolean =>
-    review !== undefined && remarks.some((other) => other.path !== undefined && other.by === by && other.at === at);
-  const takesAll =
-    (observation.settings ?? rules).comments === 'all' || (state.isAsking ?? state.shown.startsWith('needs-input'));
-  const accepted = plain.filter((one) => takesAll || hasLineComments(one));
-  const chat = [
-    ...plain.filter((one) => !accepted.includes(one)),
-    ...withheld.filter((one) => one.isPlain === true && !takesAll),
-  ];
+  const isQuestionOpen = state.isAsking ?? state.shown.startsWith('needs-input');
+  const areAllForAgent = (settings ?? rules).comments === 'all' || isQuestionOpen;
+  const forAgent: string[] = [];
+  const ignored: string[] = [];
+  for (const remark of remarks) {
+    if (remark.text === '' || !isGeneralComment(remark) || !isNew(remark.id) || remark.id in approvals) continue;
+    if (areAllForAgent || summarisesLineComments(remark, remarks)) forAgent.push(remark.id);
+    else ignored.push(remark.id);
+  }
+  // A comment that someone else may have edited is withheld from the agent. That needs no report if it was not for the agent.
+  for (const { id, isPlain: isGeneral } of withheld) {
+    if (isGeneral === true && !areAllForAgent && isNew(id)) ignored.push(id);
+  }
+  return { forAgent, ignored };
+}
+
+function summarisesLineComments({ review, by, at }: Remark, remarks: readonly Remark[]): boolean {
+  return review !== undefined && remarks.some((other) => other.path !== undefined && other.by === by && other.at === at);
+}
+
+function updateLastSeen(state: TicketState, pull: Pull, remarks: readonly Remark[], rules: Rules, now: number): LastSeenPull {
+  const { head, base = rules.base } = pull;
+  const initial = { head, base: rules.base, since: now, checks: [], expected: [], approvals: {}, approvalsOfEarlierBase: [] };
+  const before: LastSeenPull = state.seen ?? initial;
+  const isNewHead = head !== before.head;
+  const isNewBase = base !== before.base;
+  const approvals = commitsByApproval(state, before, remarks);
+  const expected = before.checks.length > 0 ? before.checks : before.expected;
   return {
-    ...withHandled(state, { noted: chat.map(({ id }) => id).filter(isNew) }),
-    accepted: [...(state.accepted ?? []).filter((id) => !isHandled(state, id)), ...accepted.map(({ id }) => id)],
-    seen,
+    ...before,
+    ...compareFailuresWithBase(pull, isNewHead ? null : before, now),
+    ...(isNewHead && { head, since: now, expected }),
+    ...(isNewBase && { base, approvalsOfEarlierBase: Object.keys(approvals) }),
+    checks: pull.checks.filter(isExpectedOnNextCommit).map(({ name }) => name),
+    approvals,
   };
 }
 
-function see(
-  state: TicketState,
-  pull: NonNullable<Observation['pull']>,
-  remarks: readonly Remark[],
-  rules: Rules,
-  now: number,
-): Seen {
-  const { head, base = rules.base } = pull;
-  const start = { head, base: rules.base, since: now, checks: [], expected: [], approvals: {}, approvalsOfEarlierBase: [] };
-  const before: Seen = state.seen ?? start;
+function commitsByApproval(state: TicketState, before: LastSeenPull, remarks: readonly Remark[]): LastSeenPull['approvals'] {
   const approvals = { ...before.approvals };
   for (const { id, review, commit } of remarks) {
     // If the forge does not name the commit, assume the older one. Earlier releases stored an outdated approval as handled.
-    const assumed = state.seen === undefined && isHandled(state, id) ? '' : before.head;
-    if (review === 'approved') approvals[id] ??= commit ?? assumed;
+    const assumedCommit = state.seen === undefined && isHandled(state, id) ? '' : before.head;
+    if (review === 'approved') approvals[id] ??= commit ?? assumedCommit;
   }
-  const checks = pull.checks.flatMap((check) =>
-    check.state === 'skipped' || check.isTransient === true || check.onBase === 'failed' ? [] : check.name,
-  );
-  const expected = before.checks.length > 0 ? before.checks : before.expected;
-  const { failedOnBase = [], awaitsBaseSince }: Partial<Seen> = head === before.head ? before : {};
-  const shared = pull.checks.flatMap((check) => (check.state === 'failed' && check.onBase === 'failed' ? check.name : []));
+  return approvals;
+}
+
+function compareFailuresWithBase(
+  { checks }: Pull,
+  seenOnSameHead: LastSeenPull | null,
+  now: number,
+): Pick<LastSeenPull, 'failedOnBase' | 'awaitsBaseSince'> {
+  const failedEarlier = seenOnSameHead?.failedOnBase ?? [];
+  const failingNow = checks.filter(({ state, onBase }) => state === 'failed' && onBase === 'failed').map(({ name }) => name);
+  const isBasePending = checks.some(({ onBase }) => onBase === 'pending');
   return {
-    ...before,
-    failedOnBase: [...new Set([...failedOnBase, ...shared])],
-    awaitsBaseSince: awaitsBaseSince ?? (pull.checks.some(({ onBase }) => onBase === 'pending') ? now : null),
-    ...(head === before.head ? {} : { head, since: now, expected }),
-    ...(base === before.base ? {} : { base, approvalsOfEarlierBase: Object.keys(approvals) }),
-    checks,
-    approvals,
+    failedOnBase: [...new Set([...failedEarlier, ...failingNow])],
+    awaitsBaseSince: seenOnSameHead?.awaitsBaseSince ?? (isBasePending ? now : null),
   };
+}
+
+function isExpectedOnNextCommit({ state, isTransient, onBase }: Pull['checks'][number]): boolean {
+  return state !== 'skipped' && isTransient !== true && onBase !== 'failed';
 }

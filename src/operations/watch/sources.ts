@@ -73,8 +73,8 @@ export async function openWatchSources(
     );
 
   const git = async (...args: string[]): Promise<string> => (await asUser(repository, ['git', ...args])).stdout.toString().trim();
-  const remotes = (await git('remote')).split('\n').filter((one) => one !== '');
-  const remoteName = remotes.length === 1 ? remotes[0] : remotes.find((one) => one === 'origin');
+  const remotes = (await git('remote')).split('\n').filter((line) => line !== '');
+  const remoteName = remotes.length === 1 ? remotes[0] : remotes.find((candidate) => candidate === 'origin');
   if (kind !== undefined && remoteName === undefined)
     throw failure('missing', `${repository} has no remote "origin"`, 'git remote add origin URL');
   const remoteUrl = remoteName === undefined ? repository : await git('remote', 'get-url', '--', remoteName);

@@ -119,7 +119,7 @@ function matchEntries(listed: readonly Entry[], stored: readonly Entry[]): Map<s
 /** Returns the parts in which two sections differ. */
 function changedHeadings(before: readonly string[], after: readonly string[]): { readonly from: string; readonly to: string } {
   const only = (these: readonly string[], others: readonly string[]): string =>
-    these.filter((one) => !others.includes(one)).join(' > ');
+    these.filter((heading) => !others.includes(heading)).join(' > ');
   return { from: only(before, after), to: only(after, before) };
 }
 

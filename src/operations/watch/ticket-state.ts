@@ -34,8 +34,7 @@ export interface Listener extends Place {
   readonly isQuiet?: boolean;
 }
 
-/** What was last seen of the pull request. */
-export interface Seen {
+export interface LastSeenPull {
   readonly head: string;
   readonly base: string;
   /** When `head` was first seen. */
@@ -102,7 +101,7 @@ export interface TicketState {
   /** The ticket's cost limit, if a named person has set one. */
   readonly budgetUsd?: number;
   readonly pull: { readonly number: number; readonly url: string } | null;
-  readonly seen?: Seen;
+  readonly seen?: LastSeenPull;
   /** Present while the ticket is in Skein's merge queue: when the turn of the first ticket ends. */
   readonly queuedUntil?: number | null;
   /** The commit that Skein has added to the forge's merge queue. */
@@ -219,7 +218,7 @@ function withRecoveredWork(state: TicketState, { handles }: Round, verdict: Codi
 export function withoutTask(state: TicketState, { remarks }: Pick<Observation, 'remarks'>): TicketState | null {
   const { task, handled, mergedAt, budgetUsd } = state;
   const noted = [...(handled.remarks ?? []), ...(handled.noted ?? [])].filter(
-    (id) => id.endsWith('/command') && (mergedAt === null || remarks.some((one) => one.id === id)),
+    (id) => id.endsWith('/command') && (mergedAt === null || remarks.some((remark) => remark.id === id)),
   );
   const startsOver = task !== null || state.startsOver === true;
   if (noted.length === 0 && !startsOver) return null;

@@ -39,13 +39,13 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
   const { contract: coding, repositoryLabels: placement } = service.coder;
   const state = { versions: [] as Versions };
   const poll = agent('poll', { offers: [Poll], outputs: [Changed], order: 'all', state }, async (_poll, ctx) => {
-    const before = new Map(ctx.state.versions.map((one) => [one[0], one]));
+    const before = new Map(ctx.state.versions.map((entry) => [entry[0], entry]));
     // The handler reports each difference from the stored versions, and returns the pause before the next poll.
     const { changed, gone } = await ctx.step('compare', () => compare(service, before), RETRY_FOREVER);
     for (const ticket of gone) if (before.delete(ticket)) ctx.emit(Changed, { ticket });
-    for (const one of changed) {
-      ctx.emit(Changed, { ticket: one[0], isLocal: before.get(one[0])?.[1] === one[1] });
-      before.set(one[0], one);
+    for (const entry of changed) {
+      ctx.emit(Changed, { ticket: entry[0], isLocal: before.get(entry[0])?.[1] === entry[1] });
+      before.set(entry[0], entry);
     }
     if (changed.length + gone.length > 0) ctx.setState({ versions: [...before.values()] });
     return pauseMs();
