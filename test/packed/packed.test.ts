@@ -63,7 +63,6 @@ describe('what is published', () => {
       'CHANGELOG.md',
       'LICENSE',
       'README.md',
-      'dist/features/run/agents/io/presets/presets.json',
       'dist/package.json',
       'dist/surfaces/console/public/app.css',
       'dist/surfaces/console/public/licenses.txt',

@@ -4,6 +4,7 @@
  * monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
 import { estimateFlag } from '../kernel/cost-estimate.ts';
+import { AGENT_FORMATS } from '../protocol/agent-options.ts';
 import type { work } from '../contracts/index.ts';
 
 /**
@@ -63,13 +64,7 @@ export type Allotment =
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
-const CENT = 10_000;
 const COST_HEADROOM = 2; // an attempt may cost this many times the most expensive one so far
-/**
- * Agent programs with these output formats (`AgentSpec.usage`) are given their budget and stop when they reach it. Other programs
- * only report their cost afterwards.
- */
-const SELF_LIMITING_FORMATS: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
 
 /**
  * Decides whether one more attempt of this agent may start, and with which budget.
@@ -111,14 +106,13 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
     { scope: 'agent', who: agent, max: agentLimit, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
   ] as const;
-  const smallest = usage === 'claude-stream-json' ? CENT : 1; // Claude Code's budget flag takes whole cents
+  const { budgetMicrosMin } = AGENT_FORMATS[usage];
   // The smallest useful budget:
   // - An agent with a fixed `price` needs that price.
   // - An agent that cannot stop at its budget needs the cost of its most expensive attempt, or it might overspend.
   // - An agent that can stop needs the cost of its cheapest attempt, or it would finish nothing.
   const minimumBudget =
-    price ??
-    (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
+    price ?? (budgetMicrosMin === null ? Math.max(1, highestCost) : lowestCost === Infinity ? budgetMicrosMin : lowestCost);
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
     if (max === null) continue;

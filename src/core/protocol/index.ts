@@ -5,7 +5,15 @@
 export { completionLabel, completionText, labelText, requirementsLeftText } from './completion.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './evidence-options.ts';
 export { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
-export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.ts';
+export {
+  AGENT_FORMATS,
+  type AgentFormat,
+  PRESET_FORMATS,
+  PRESET_NAMES,
+  type PresetName,
+  ROUTING_STRATEGIES,
+  type RoutingStrategy,
+} from './agent-options.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,

@@ -1,6 +1,7 @@
 /** The parser for command-line flags, the type that declares a flag, and the flags that several commands share. Does no I/O. */
 import { parseArgs } from 'node:util';
 import { hint } from '../../core/kernel/edit-distance.ts';
+import { PRESET_NAMES } from '../../core/protocol/agent-options.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { FLAG_KINDS, REVIEW_KINDS } from '../../core/protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
@@ -157,9 +158,6 @@ export const READ_AS: Flags = {
   },
 };
 
-/** The coding agent programs that Skein has built-in settings for. */
-const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider', 'copilot', 'qwen', 'pi'];
-
 /** The flags that set how much evidence a run gathers and demands. */
 export const EVIDENCE: Flags = {
   evidence: {
@@ -173,7 +171,7 @@ export const EVIDENCE: Flags = {
     type: 'string',
     value: '[AGENT]',
     implicit: 'true',
-    choices: [...PRESETS, 'off'],
+    choices: [...PRESET_NAMES, 'off'],
     help: "Have a separate attempt write tests from each task without seeing its change, by this agent or else the task's own. Put the task file before this flag",
     default: 'asked once at a terminal; off elsewhere',
   },
@@ -209,8 +207,8 @@ export const RUN: Flags = {
     short: 'a',
     multiple: true,
     value: 'SPEC',
-    choices: PRESETS,
-    help: `Agent to use: ${PRESETS.join(', ')} (optionally with flags, as in \`'claude --model haiku'\`), a name from skein.yaml, \`acp:COMMAND\`, \`model:PROVIDER/NAME\`, \`recorded:DIR\`, or a command such as \`'./fix.sh {task}'\``,
+    choices: PRESET_NAMES,
+    help: `Agent to use: ${PRESET_NAMES.join(', ')} (optionally with flags, as in \`'claude --model haiku'\`), a name from skein.yaml, \`acp:COMMAND\`, \`model:PROVIDER/NAME\`, \`recorded:DIR\`, or a command such as \`'./fix.sh {task}'\``,
   },
   goal: {
     type: 'string',
@@ -254,7 +252,7 @@ export const RUN: Flags = {
   reviewer: {
     type: 'string',
     value: 'SPEC',
-    choices: PRESETS,
+    choices: PRESET_NAMES,
     help: 'Agent that compares each diff with its task and can hold it for review',
   },
   routing: {
@@ -267,7 +265,7 @@ export const RUN: Flags = {
   senior: {
     type: 'string',
     value: 'SPEC',
-    choices: PRESETS,
+    choices: PRESET_NAMES,
     help: 'Agent that gets one more attempt at a task before it is left to you',
   },
   ...EVIDENCE,

@@ -4,8 +4,9 @@
  * attempt, and a *preset* is the built-in configuration for a known agent program. Costs are in micro-units (millionths of the
  * currency unit), and durations in ms.
  */
-import type { Static } from 'typebox';
+import type { Static, TLiteral } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
+import { AGENT_FORMATS, type AgentFormat } from '../../protocol/agent-options.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import type { EarlierWork } from './evidence.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
@@ -159,19 +160,7 @@ export const AgentSpec = Type.Object(
      */
     resume: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
     /** The output format from which the agent's usage and the id of its conversation are parsed. */
-    usage: Type.Union([
-      Type.Literal('none'),
-      Type.Literal('claude-stream-json'),
-      Type.Literal('codex-jsonl'),
-      Type.Literal('gemini-json'),
-      Type.Literal('aider-text'),
-      Type.Literal('skein-jsonl'),
-      Type.Literal('opencode-jsonl'),
-      Type.Literal('acp-jsonl'),
-      Type.Literal('copilot-jsonl'),
-      Type.Literal('qwen-stream-json'),
-      Type.Literal('pi-jsonl'),
-    ]),
+    usage: Type.Union(Object.keys(AGENT_FORMATS).map((format) => Type.Literal(format)) as [TLiteral<AgentFormat>]),
     /** Environment variables that are normally withheld but that this agent needs. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
     timeout: Count,

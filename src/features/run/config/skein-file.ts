@@ -8,7 +8,7 @@ import type { Outcome, Problem } from '../../../platform/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
 import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
-import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../../core/protocol/routing-strategies.ts';
+import { PRESET_NAMES, ROUTING_STRATEGIES, type RoutingStrategy } from '../../../core/protocol/agent-options.ts';
 import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
 import { described } from '../../../core/protocol/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
@@ -78,6 +78,8 @@ const TokenPrice = (cacheRead: string) =>
     closed,
   );
 const ListPrice = TokenPrice('a tenth of `input`');
+const QUOTED_PRESETS = PRESET_NAMES.map((name) => `\`${name}\``);
+
 /** The keys of agents that run an external program: presets and shell commands. */
 const ProgramAgentKeys = {
   state: option(
@@ -95,7 +97,7 @@ const ProgramAgentKeys = {
 export const AGENTS = {
   preset: Type.Object(
     {
-      preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode`, `aider`, `copilot`, `qwen` or `pi`.', Word),
+      preset: described(`Built-in agent: ${QUOTED_PRESETS.slice(0, -1).join(', ')} or ${QUOTED_PRESETS.at(-1)}.`, Word),
       ...ProgramAgentKeys,
     },
     closed,

@@ -3,14 +3,12 @@
  * user.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { AGENT_FORMATS } from '../../../core/protocol/agent-options.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { formatExceededLimit } from '../../../core/budget/allowance.ts';
 import { clip } from './record-size.ts';
-
-/** The output formats of the agent programs that report their cost. */
-const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl', 'pi-jsonl'];
 
 export type Spending = Pick<
   work.AgentResult,
@@ -36,7 +34,11 @@ export function interruptedSpending(
   budget: number | null,
 ): Spending {
   const tokens = metered?.tokens ?? null;
-  const unpriced = (tokens ?? 0) > 0 && agent !== undefined && agent.attemptPrice === null && REPORTS_COST.includes(agent.usage);
+  const unpriced =
+    (tokens ?? 0) > 0 &&
+    agent !== undefined &&
+    agent.attemptPrice === null &&
+    AGENT_FORMATS[agent.usage].costReport === 'expected';
   if ((metered?.cost ?? null) === null && unpriced && budget !== null)
     return { cost: budget, ...usageDetails(metered), isEstimate: true, tokens, durationMs: 0 };
   return { cost: metered?.cost ?? null, ...usageDetails(metered), tokens, durationMs: 0 };

@@ -6,6 +6,7 @@ import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
 import { unusableProgramNotes } from '../agents/io/presets/resolve-agent.ts';
+import { AGENT_FORMATS } from '../../../core/protocol/agent-options.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {
@@ -49,15 +50,6 @@ const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
 const EXPOSED_KEY_NOTE = 'without the full sandbox, agents and checks can reach the key that signs the commits';
 const ATTEMPTS = 3; // two by the same agent, then one by another
 export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
-
-/** The output formats of agent programs that report no cost, only tokens or nothing. */
-const FORMATS_WITHOUT_COST: readonly work.AgentSpec['usage'][] = [
-  'none',
-  'codex-jsonl',
-  'gemini-json',
-  'copilot-jsonl',
-  'qwen-stream-json',
-];
 
 /**
  * Validates a request and turns it into the run's spec and plan, or returns the first problem. In order, it reads the tasks,
@@ -335,7 +327,8 @@ function unknownCostProblem(
   const costLimit = (agent: string): number | null =>
     costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
   const unpriced = agents.find(
-    ({ name, usage, attemptPrice }) => attemptPrice === null && FORMATS_WITHOUT_COST.includes(usage) && costLimit(name) !== null,
+    ({ name, usage, attemptPrice }) =>
+      attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never' && costLimit(name) !== null,
   );
   if (unpriced === undefined) return null;
   return {

@@ -23,6 +23,7 @@ import { knownReset, shareReset } from './known-limits.ts';
 import { prepareLaunch } from './launch.ts';
 import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
+import { outputTraits } from './output-formats.ts';
 import { type Preset, presetForAgent } from './presets/preset-table.ts';
 import { type AgentError, oneLine, classifyProviderError, classifyUnreachable } from './provider-errors.ts';
 import { nextPause } from './provider-pauses.ts';
@@ -179,26 +180,22 @@ function notStarted(provider: work.ProviderRefusal): AgentOutcome {
   return { ...unused, exitCode: null, ended: 'exit', tail: provider.message, provider };
 }
 
-const GEMINI_EXIT_LOGIN = 41;
 /** What the pi and Copilot CLIs print instead of an error event when they are not logged in. */
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /**
- * Returns the error that ended the program, if any. Exit code 0 means no error, except for aider, pi and older versions of
- * OpenCode, which exit with 0 regardless. `isOwn` marks a message that is the program's own, and not an error from the model
- * provider.
+ * Returns the error that ended the program, if any. `isOwn` marks a message that is the program's own, and not an error from the
+ * model provider.
  */
 function findAgentError(
   { usage: format }: work.AgentSpec,
   { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome,
 ): AgentError | null {
-  if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
+  const { exitsZeroOnError, exitError } = outputTraits(format);
+  if (exitCode === 0) return exitsZeroOnError ? error : null;
   const lines = plainText(stderr).split('\n');
-  if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
-    return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
-  // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
-  if (format === 'gemini-json' && error !== null)
-    return { ...error, status: [400, 401, 403, 429, 500, 502, 503, 504].find((status) => status % 256 === exitCode) ?? null };
+  const fromExitCode = exitError?.(exitCode, error, lines) ?? null;
+  if (fromExitCode !== null) return fromExitCode;
   const errorLine = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
   const line = errorLine ?? failureLine(lines.join('\n'));
   const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
@@ -237,8 +234,12 @@ function loginRemedy(
   if (variable !== undefined && !agent.passEnv.includes(variable)) return `pass it with --pass-env ${variable}`;
   const preset = presetForAgent(agent);
   if (preset === undefined || sandbox !== 'full') return null;
-  if (preset.name === 'copilot' && process.platform === 'linux' && preset.keys.every((key) => (env[key] ?? '') === ''))
-    return 'the sandbox hides the credential store that `copilot login` uses: set COPILOT_GITHUB_TOKEN';
+  if (
+    preset.hiddenLoginRemedy !== undefined &&
+    process.platform === 'linux' &&
+    preset.keys.every((key) => (env[key] ?? '') === '')
+  )
+    return preset.hiddenLoginRemedy;
   const cloud = selectedCloud(preset, env);
   // The program's own settings can select a cloud too.
   const folders = cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();

@@ -16,6 +16,7 @@ import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
 import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock } from './login-refresh-lock.ts';
 import { followLogins, type LoginLayers } from './undeclared-logins.ts';
+import { outputTraits } from './output-formats.ts';
 import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
@@ -77,10 +78,10 @@ async function monitor(
     const printed = reader.usage();
     if (journalTokens === null) return printed;
     // Both stdout and the session log have a count. The log's count normally wins, because Codex prints a total that includes
-    // earlier attempts of a resumed session. For Gemini the larger count wins, because its log omits model-routing calls.
+    // earlier attempts of a resumed session.
     return {
       ...printed,
-      tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
+      tokens: outputTraits(payload.agent.usage).journalOmitsCalls ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
     };
   };
   const detector = dependencies.loop();

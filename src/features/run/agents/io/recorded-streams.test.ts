@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { TranscriptEntry } from './transcript/events.ts';
-import { jsonFormat } from './transcript/formats.ts';
+import { jsonFormat } from './output-formats.ts';
 import { readUsage } from '../../../../../test/features/run/read-usage.ts';
 
 test.each([

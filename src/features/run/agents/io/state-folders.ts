@@ -14,7 +14,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { entryAt, realPath, within } from '../../../../runtime/embedded/paths.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
-import { type Preset, PRESETS, type StateFolder } from './presets/preset-table.ts';
+import { type Preset, PRESETS } from './presets/preset-table.ts';
+import type { StateFolder } from './presets/traits.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

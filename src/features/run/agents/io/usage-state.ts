@@ -1,4 +1,4 @@
-/** The usage state that the per-program output parsers (usage.ts) accumulate, and the helpers that they share. */
+/** The usage state that the per-program output parsers accumulate, and the helpers that they share. */
 import { messageTail } from '../../../../core/protocol/questions.ts';
 import type { DecisionReader } from './decision-record.ts';
 import { object } from './json-fields.ts';

@@ -3,7 +3,8 @@
  * the attempt. The user's flags override the defaults. Does no I/O.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
-import type { Preset, PresetOption } from './preset-table.ts';
+import type { Preset } from './preset-table.ts';
+import type { PresetOption } from './traits.ts';
 
 /** Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by `presetCommand`. */
 export function presetArgv(preset: Preset, flags: readonly string[]): string[] {

@@ -126,8 +126,7 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       resume: [...preset.resume],
       network: true,
     };
-    const prices =
-      request.prices === undefined || preset.usage !== 'claude-stream-json' ? {} : { prices: modelPrices(request.prices) };
+    const prices = request.prices === undefined || !preset.output.estimatesCost ? {} : { prices: modelPrices(request.prices) };
     return { ok: true, agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) } };
   }
   if (request.spec.startsWith('model:')) {

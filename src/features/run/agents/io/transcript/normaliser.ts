@@ -4,8 +4,10 @@
  */
 import { StringDecoder } from 'node:string_decoder';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { jsonFormat, outputTraits } from '../output-formats.ts';
+import type { OutputTraits } from '../presets/traits.ts';
 import type { TranscriptEntry } from './events.ts';
-import { jsonFormat, parseObject, textFormat } from './formats.ts';
+import { parseObject } from './formats.ts';
 
 export type StreamName = 'stdout' | 'stderr';
 
@@ -14,7 +16,7 @@ const BLOCK_MAX = 32 * 1024; // adjacent plain-text lines share one entry, which
 
 export class Normaliser {
   readonly #handleJsonEvent: ReturnType<typeof jsonFormat>;
-  readonly #parseStatusLine: ReturnType<typeof textFormat>;
+  readonly #parseStatusLine: OutputTraits['transcribeLine'];
   readonly #streams = { stdout: newStream(), stderr: newStream() };
   readonly #entries: TranscriptEntry[] = [];
   /** The fragments so far of a message that the agent streams in pieces. */
@@ -27,7 +29,7 @@ export class Normaliser {
    * otherwise fill the displayed line.
    */
   constructor(kind: work.AgentSpec['usage'], workspace?: string) {
-    this.#parseStatusLine = textFormat(kind);
+    this.#parseStatusLine = outputTraits(kind).transcribeLine;
     this.#handleJsonEvent = jsonFormat(kind, {
       add: (entry) => {
         const isCall = entry.type === 'tool-call' && workspace !== undefined;

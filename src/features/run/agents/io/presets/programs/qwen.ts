@@ -1,0 +1,122 @@
+/** The preset for Qwen Code: how to start it, what it needs, and how to read its output. */
+import { object, parse, sum, text } from '../../json-fields.ts';
+import { leadingStatus, type MutableUsage, recordError, recordMessageParts, recordModel } from '../../usage-state.ts';
+import type { PresetTraits } from '../traits.ts';
+import { claude } from './claude.ts';
+
+export const qwen: PresetTraits = {
+  command: ['qwen'],
+  options: [
+    { args: ['--output-format', 'stream-json'], unless: ['-o'] },
+    {
+      when: 'sandboxed',
+      args: ['--approval-mode', 'yolo'],
+      env: { QWEN_CODE_SUPPRESS_YOLO_WARNING: '1' },
+      unless: ['-y', '--yolo', '--allowed-tools'],
+    },
+    { when: '$SKEIN_ATTACHMENTS', args: ['--include-directories=$SKEIN_ATTACHMENTS'], only: [] },
+    { when: 'starting', args: ['--approval-mode', 'auto-edit'], unless: ['-y', '--yolo'] },
+  ],
+  message: [],
+  longMessage: undefined,
+  released: undefined,
+  resume: ['--resume', '{session}'],
+  newSession: undefined,
+  resumeLost: 'No saved session found',
+  budgetFlag: undefined,
+  fileFlag: undefined,
+  readFlag: undefined,
+  stopSignal: undefined,
+  journal: undefined,
+  keys: ['DASHSCOPE_API_KEY', 'BAILIAN_CODING_PLAN_API_KEY', 'ANTHROPIC_API_KEY', 'OPENAI_API_KEY', 'GEMINI_API_KEY'],
+  providerKeys: undefined,
+  variables: [
+    'QWEN_HOME',
+    'QWEN_MODEL',
+    'QWEN_CODE_SYSTEM_*',
+    'OPENAI_BASE_URL',
+    'OPENAI_MODEL',
+    'ANTHROPIC_BASE_URL',
+    'ANTHROPIC_MODEL',
+    'GEMINI_MODEL',
+  ],
+  clouds: undefined,
+  state: [
+    {
+      paths: ['$QWEN_HOME', '~/.qwen'],
+      sessions: 'projects',
+      login: 'oauth_creds.json',
+      preserved: [
+        'settings.json',
+        '.env',
+        'QWEN.md',
+        'AGENTS.md',
+        'system.md',
+        'output-language.md',
+        'trustedFolders.json',
+        'trusted_hooks.json',
+        'rules',
+        'hooks',
+        'extensions',
+        'extension-store',
+        'commands',
+        'skills',
+        'agents',
+        'workflows',
+        'output-styles',
+        'bin',
+        'ide',
+      ],
+    },
+  ],
+  usesKeychain: false,
+  hiddenLoginRemedy: undefined,
+  subscription: undefined,
+  readable: undefined,
+  managedSettings: undefined,
+  mcpExtension: undefined,
+  litter: undefined,
+  install: 'npm install -g @qwen-code/qwen-code',
+  credentials: 'run `qwen` once and choose a provider, or set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL',
+  output: {
+    usageParser,
+    estimatesCost: false,
+    journalReader: null,
+    journalOmitsCalls: false,
+    exitsZeroOnError: false,
+    exitError: null,
+    describeAction: claude.output.describeAction,
+    eventTranscriber: claude.output.eventTranscriber,
+    transcribeLine: null,
+  },
+};
+
+/**
+ * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
+ * includes earlier attempts of a resumed session, so tokens are summed per message instead.
+ */
+function usageParser(state: MutableUsage): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event === null) return;
+    state.session = text(event.session_id) ?? state.session;
+    const message = event.type === 'assistant' ? object(event.message) : null;
+    const usage = object(message?.usage);
+    if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
+    // Qwen also prints provider errors as assistant messages. Skip those, and messages of sub-agents.
+    if (
+      message !== null &&
+      text(event.parent_tool_use_id) === null &&
+      !JSON.stringify(message.content ?? '').includes('"[API Error: ')
+    ) {
+      recordMessageParts(state, message.content);
+      recordModel(state, message.model);
+    }
+    if (event.type !== 'result') return;
+    state.saidDone = event.is_error !== true;
+    const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
+    if (error.startsWith('No auth type is selected')) recordError(state, error, { kind: 'login' });
+    else if (!state.saidDone)
+      recordError(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+  };
+}
