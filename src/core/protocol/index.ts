@@ -4,8 +4,11 @@
  */
 export { completionLabel, completionText, labelText, requirementsLeftText } from './completion.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './evidence-options.ts';
-export { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
 export {
+  FLAG_KINDS,
+  type FlagKind,
+  REVIEW_KINDS,
+  type ReviewKind,
   AGENT_FORMATS,
   type AgentFormat,
   PRESET_FORMATS,
@@ -13,7 +16,7 @@ export {
   type PresetName,
   ROUTING_STRATEGIES,
   type RoutingStrategy,
-} from './agent-options.ts';
+} from './run-options.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,

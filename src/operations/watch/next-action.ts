@@ -65,10 +65,8 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
   if (state.recoveredUntil !== undefined) return passOverRecovered(state, observation, state.recoveredUntil);
-  const [action, comments] = [
-    roundForOutsideChange(state, observation, verdict) ?? command,
-    roundForComments(state, observation),
-  ];
+  const action = roundForOutsideChange(state, observation, verdict) ?? command;
+  const comments = roundForComments(state, observation);
   if (action?.is === 'inspect') return action;
   const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
   if (answer !== null || action !== null) return answer ?? action!;

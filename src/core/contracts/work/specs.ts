@@ -6,8 +6,14 @@
  */
 import type { Static, TLiteral } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
-import { AGENT_FORMATS, type AgentFormat } from '../../protocol/agent-options.ts';
-import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
+import {
+  AGENT_FORMATS,
+  type AgentFormat,
+  FLAG_KINDS,
+  type FlagKind,
+  REVIEW_KINDS,
+  type ReviewKind,
+} from '../../protocol/run-options.ts';
 import type { EarlierWork } from './evidence.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';

@@ -8,8 +8,7 @@ import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from 
 import type { GoalPack } from '../goals/engine/goal-types.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
-import { ROUTING_STRATEGIES } from '../../../core/protocol/agent-options.ts';
+import { REVIEW_KINDS, type ReviewKind, ROUTING_STRATEGIES } from '../../../core/protocol/run-options.ts';
 import { type TaskReading, READINGS } from '../../../core/protocol/task-readings.ts';
 import { parseEvidenceOptions } from './evidence.ts';
 import { resolveAllowances } from './limits.ts';

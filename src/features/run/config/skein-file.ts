@@ -7,8 +7,15 @@ import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from '
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
 import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
-import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
-import { PRESET_NAMES, ROUTING_STRATEGIES, type RoutingStrategy } from '../../../core/protocol/agent-options.ts';
+import {
+  FLAG_KINDS,
+  type FlagKind,
+  REVIEW_KINDS,
+  type ReviewKind,
+  PRESET_NAMES,
+  ROUTING_STRATEGIES,
+  type RoutingStrategy,
+} from '../../../core/protocol/run-options.ts';
 import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
 import { described } from '../../../core/protocol/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';

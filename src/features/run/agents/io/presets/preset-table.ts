@@ -1,10 +1,10 @@
 /**
  * Looks up presets, the agent programs that Skein knows by name. To add one, declare its name and output format in
- * core/protocol/agent-options.ts, write its file in programs/, and list it here.
+ * core/protocol/run-options.ts, write its file in programs/, and list it here.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
-import { PRESET_FORMATS, PRESET_NAMES, type PresetName } from '../../../../../core/protocol/agent-options.ts';
+import { PRESET_FORMATS, PRESET_NAMES, type PresetName } from '../../../../../core/protocol/run-options.ts';
 import type { PresetTraits } from './traits.ts';
 import { acpPresetName } from '../acp/agent.ts';
 import { aider } from './programs/aider.ts';

@@ -1,6 +1,6 @@
 /**
- * What a run can choose about its agents: presets, output formats and routing strategies. Contracts, budgets and the CLI read them
- * here, without loading the code that starts an agent's program.
+ * The values of a run's options: presets with their output formats, routing strategies and review kinds. Every start of the CLI
+ * lists them, so they share one file that imports nothing.
  */
 
 /** What cost limits need to know about the programs that print an output format. */
@@ -49,3 +49,39 @@ export const PRESET_NAMES = Object.keys(PRESET_FORMATS) as readonly PresetName[]
 export const ROUTING_STRATEGIES = ['adaptive', 'cheapest', 'round-robin', 'reputation'] as const;
 
 export type RoutingStrategy = (typeof ROUTING_STRATEGIES)[number];
+
+/**
+ * The reasons for which a change whose checks pass still needs a person's decision. The `allow:` setting approves a kind in
+ * advance.
+ */
+export const REVIEW_KINDS = [
+  'lock-file',
+  'dependency',
+  'ci',
+  'check-config',
+  'repository-config',
+  'suppression',
+  'skipped-test',
+  'removed-test',
+  'edited-test',
+  'unreadable',
+  'unusable-check',
+  'reviewer',
+  'quarantine',
+  'new-dependency',
+  'network-call',
+  'regeneration',
+  'test-specific',
+  'loosened-test',
+  'stub',
+  'stray-file',
+  'special-case',
+  'incomplete',
+  'reproduction',
+  'weak-evidence',
+] as const;
+export type ReviewKind = (typeof REVIEW_KINDS)[number];
+
+/** The kinds that by default are only reported and do not hold a change for review. The `hold:` setting makes them hold it. */
+export const FLAG_KINDS = ['new-dependency', 'network-call', 'special-case'] as const;
+export type FlagKind = (typeof FLAG_KINDS)[number];
