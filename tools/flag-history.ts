@@ -7,8 +7,8 @@ import { readPatch } from '../src/features/run/verdict/core/screening/patch.ts';
 import * as functions from '../src/features/run/verdict/pure-functions.ts';
 import { screenChange } from '../src/features/run/verdict/screen-change.ts';
 import { direct } from '../src/runtime/embedded/exec.ts';
-import { gitOk } from '../src/features/run/workspace/io/repository/git.ts';
-import { diffTrees } from '../src/features/run/workspace/io/repository/take.ts';
+import { gitOk } from '../src/shared/workspace/repository/git.ts';
+import { diffTrees } from '../src/shared/workspace/repository/take.ts';
 
 const [repository = '.', count = '500', skip = '0'] = process.argv.slice(2);
 const KEYWORDS = /\b(?:fetch|curl|wget|requests|socket|https?)\b/;

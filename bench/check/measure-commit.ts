@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { detectChecks } from '../../src/features/run/checks/io/index.ts';
-import { readTree } from '../../src/features/run/workspace/io/index.ts';
+import { readTree } from '../../src/shared/workspace/index.ts';
 import { direct } from '../../src/runtime/embedded/index.ts';
 import type { CheckDocument } from '../../src/surfaces/shared/schema.ts';
 import { cpuSecondsIn } from '../../tools/bench/command.ts';

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { freePort } from '../../src/features/run/workspace/io/index.ts';
+import { freePort } from '../../src/shared/workspace/index.ts';
 import { tinyModel } from '../../test/features/models/tiny-model.ts';
 
 export interface Counted {

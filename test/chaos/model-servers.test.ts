@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ModelServers, openModels } from '../../src/entry/index.ts';
-import { freePort } from '../../src/features/run/workspace/io/index.ts';
+import { freePort } from '../../src/shared/workspace/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 import { scaled } from '../seeds.ts';
 

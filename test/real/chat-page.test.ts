@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../src/features/run/workspace/io/index.ts';
+import { freePort } from '../../src/shared/workspace/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { eventually } from '../features/llm/chat-client.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';

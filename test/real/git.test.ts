@@ -4,7 +4,7 @@ import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import * as repository from '../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../src/shared/workspace/index.ts';
 import { land, twoTasks } from '../features/run/repository/land.ts';
 import { bench, commit, executable, exists, makeRepository, sh, temporary } from '../features/run/repository/support.ts';
 

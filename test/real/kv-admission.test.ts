@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openModels } from '../../src/entry/index.ts';
-import { freePort } from '../../src/features/run/workspace/io/index.ts';
+import { freePort } from '../../src/shared/workspace/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;

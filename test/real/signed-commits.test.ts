@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { landActivity, runBranchRef } from '../../src/features/run/workspace/io/index.ts';
+import { landActivity, runBranchRef } from '../../src/shared/workspace/index.ts';
 import { detectSandbox } from '../../src/runtime/embedded/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { hosted } from '../features/run/hosted.ts';

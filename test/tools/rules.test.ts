@@ -101,8 +101,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'an adapter imports its feature',
-    { 'src/features/run/agents/io/a.ts': "import '../../index.ts';" },
-    'features/run/agents/io may not import features/run:',
+    { 'src/features/run/checks/io/a.ts': "import '../../index.ts';" },
+    'features/run/checks/io may not import features/run:',
   ],
   [
     'layers',

@@ -67,6 +67,7 @@ const PATTERNS = {
     'test/real/{confinement,object-storage}',
   ],
   runs: [
+    'src/shared/{agents,workspace}/**',
     '{src,test}/features/run/**',
     'test/chaos/{interrupted,kill}',
     'test/manual/{check,guides-runs,reputation,run*,task-files}',

@@ -119,6 +119,7 @@ export const SEEDED: readonly string[] = [
 /** Unit tests that start processes. They run in forked workers, because a start from a vitest thread takes several times as long. */
 export const MACHINE: readonly string[] = [
   'src/runtime/embedded/**/*.test.ts',
+  'src/shared/{agents,workspace}/**/*.test.ts',
   'src/{compat,features,operations}/**/{io,goals}/**/*.test.ts',
 ];
 

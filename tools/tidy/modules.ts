@@ -12,10 +12,8 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   llm: ['flow'],
 };
 const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config'];
-/** Parts that other features and the operations may import. They import no feature themselves. */
-const SHARED_IO = ['features/run/workspace/io', 'features/run/agents/io'];
 /** The `io/` folders of a run's stages. Each may import the ones before it. */
-const RUN_IO = [...SHARED_IO, 'features/run/checks/io', 'features/run/goals/io'];
+const RUN_IO = ['features/run/checks/io', 'features/run/goals/io'];
 /** Each may import the ones after it, and the files directly in `operations/` may import all. */
 const OPERATION_CHAIN = ['repo', 'backup', 'ledger'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -85,8 +83,8 @@ export function mayImport(from: string, to: string): boolean {
   if (part === 'core') return to === 'core/budget';
   if (toLayer === 'shared') return true;
   if (RUN_IO.includes(from) && RUN_IO.includes(to)) return RUN_IO.indexOf(to) < RUN_IO.indexOf(from);
-  if (part === 'io') return to === 'core/host' || toLayer === 'runtime' || SHARED_IO.includes(to);
-  if (isBelowPlatform || to === 'platform' || SHARED_IO.includes(to)) return true;
+  if (part === 'io') return to === 'core/host' || toLayer === 'runtime';
+  if (isBelowPlatform || to === 'platform') return true;
   if (toLayer === layer && toName === name) return toPart !== 'goals' && toPart !== 'config';
   if (layer === 'features')
     return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');

@@ -513,8 +513,8 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 
 /** Built-in modules of Node, and the modules of ours that may import them. */
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
-  { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
-  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
+  { module: 'node:sqlite', owner: /^(runtime|shared)\/|\/io$/ },
+  { module: 'node:child_process', owner: /^(runtime|shared|surfaces)\/|\/(io|goals)$/ },
   { module: 'node:worker_threads', owner: /^(runtime|features|compat)\/|^(platform|operations)$/ },
 ];
 

@@ -21,14 +21,14 @@ import {
   ownIdentity,
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
-import { agentActivity, resolveAgent } from '../../features/run/agents/io/index.ts';
-import { childEnv, freePort } from '../../features/run/workspace/io/index.ts';
+import { agentActivity, resolveAgent } from '../../shared/agents/index.ts';
+import { childEnv, freePort } from '../../shared/workspace/index.ts';
 import { LoopDetector } from '../../core/budget/index.ts';
 import { StagedAgents } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { withSandboxPaths } from '../../features/run/workspace/io/sandbox-paths.ts';
+import { withSandboxPaths } from '../../shared/workspace/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** The number of successful jobs whose durations are kept, to estimate how long one takes. */

@@ -133,11 +133,11 @@ export {
   operationsAhead,
   type adapters,
 } from './run-log.ts';
-export { currentBranch } from './call-sites.ts';
+export { currentBranch } from './inference.ts';
 export { findRethrown } from './caught-failures.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
-export { keepAwaited } from './promise-graph.ts';
+export { keepAwaited } from './inference.ts';
 export { type AddressedContract, aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
@@ -217,7 +217,7 @@ export type {
   MemberOutcome,
   MemberSelector,
 } from './mesh-types.ts';
-export { capturedValues, isInspectorAvailable } from './captured-values.ts';
+export { capturedValues, isInspectorAvailable } from './inference.ts';
 export type { StartedOperation } from './execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
@@ -235,4 +235,5 @@ export {
 } from './thread-queries.ts';
 export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
 export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './work-ids.ts';
+export type { skipStored, startAnywhere } from './execution-skips.ts';
 export type { Execution } from './execution.ts';

@@ -15,20 +15,20 @@
  */
 import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
-import { agentActivity } from './agents/io/index.ts';
-import { discardActivity, landActivity } from './workspace/io/index.ts';
+import { agentActivity } from '../../shared/agents/index.ts';
+import { discardActivity, landActivity } from '../../shared/workspace/index.ts';
 import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './goals/io/index.ts';
-import { withTranscript } from './agents/io/transcript/recorder.ts';
-import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
-import { removeTree } from './workspace/io/repository/remove-tree.ts';
-import { ProviderPauses } from './agents/io/provider-pauses.ts';
+import { withTranscript } from '../../shared/agents/transcript/recorder.ts';
+import { usingCheckout } from '../../shared/workspace/repository/checkout-pool.ts';
+import { removeTree } from '../../shared/workspace/repository/remove-tree.ts';
+import { ProviderPauses } from '../../shared/agents/provider-pauses.ts';
 import { readCaller } from './caller.ts';
 import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
 import { agentNeeds, privateStateDirectory } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { OWN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
+import { OWN_CODE_PATHS, VERSION } from '../../shared/workspace/sandbox-paths.ts';
 import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';

@@ -1,8 +1,8 @@
 /** The dependencies that a run's activities receive when the run starts or resumes. */
 import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
-import type { AskMemory } from './agents/io/activity-dependencies.ts';
-import type { Meter } from './agents/io/index.ts';
+import type { AskMemory } from '../../shared/agents/activity-dependencies.ts';
+import type { Meter } from '../../shared/agents/index.ts';
 import type { CheckRules } from './checks/io/index.ts';
 import type { Services } from './goals/io/index.ts';
 import type { RunNews } from './types.ts';

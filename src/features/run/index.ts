@@ -38,7 +38,7 @@ export type {
   RunNews,
   SwarmView,
 } from './types.ts';
-export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../shared/agents/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { ATTEMPTS_MAX, usageLimitWait } from './core/index.ts';
 export { notionalPriceNotes } from './plan/notional-prices.ts';
@@ -151,7 +151,7 @@ export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-tasks.ts';
 export { readTasks } from './tasks/read-tasks.ts';
 export { withoutPosition } from './tasks/core/identity.ts';
-export { tokenFiles } from './workspace/io/environment/credentials.ts';
+export { tokenFiles } from '../../shared/workspace/environment/credentials.ts';
 export { earlierField } from './core/results.ts';
 export {
   findInBase,
@@ -166,4 +166,4 @@ export { dismissedTasks, newestTasks, originalId, progressMark } from './deliver
 export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/ready-tasks.ts';
 export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';
-export { agentsOnPath } from './agents/io/index.ts';
+export { agentsOnPath } from '../../shared/agents/index.ts';

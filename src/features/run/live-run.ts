@@ -25,11 +25,11 @@ import {
   serveHost,
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
-import { fingerprint, ordinaryChanges } from './workspace/io/index.ts';
-import { Meter, ConcurrentRuns } from './agents/io/index.ts';
+import { fingerprint, ordinaryChanges } from '../../shared/workspace/index.ts';
+import { Meter, ConcurrentRuns } from '../../shared/agents/index.ts';
 import { createServices, type Services } from './goals/io/index.ts';
-import { openCheckoutPool } from './workspace/io/repository/checkout-pool.ts';
-import { removeInBackground } from './workspace/io/repository/remove-tree.ts';
+import { openCheckoutPool } from '../../shared/workspace/repository/checkout-pool.ts';
+import { removeInBackground } from '../../shared/workspace/repository/remove-tree.ts';
 import { join } from 'node:path';
 import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
 import { goalServiceExec } from './goals/engine/goal-programs.ts';

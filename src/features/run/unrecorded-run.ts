@@ -14,9 +14,9 @@ import {
   type Places,
   repositoryPlaces,
 } from '../../runtime/embedded/index.ts';
-import { Meter } from './agents/io/index.ts';
+import { Meter } from '../../shared/agents/index.ts';
 import { createServices } from './goals/io/index.ts';
-import { openCheckoutPool } from './workspace/io/repository/checkout-pool.ts';
+import { openCheckoutPool } from '../../shared/workspace/repository/checkout-pool.ts';
 import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 import { createUnrecordedRun } from './workspace/unrecorded-run-files.ts';

@@ -29,7 +29,7 @@ import {
   verifySnapshot,
   withSnapshot,
 } from '../../runtime/embedded/index.ts';
-import { bundleRefs, workingTrees } from '../../features/run/workspace/io/index.ts';
+import { bundleRefs, workingTrees } from '../../shared/workspace/index.ts';
 import { type Base, openBase, START_CHAIN } from './base.ts';
 import {
   ArchiveError,

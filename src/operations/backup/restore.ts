@@ -47,7 +47,7 @@ import {
   RESTORING_REF,
   setOwnRefs,
   unbundle,
-} from '../../features/run/workspace/io/index.ts';
+} from '../../shared/workspace/index.ts';
 import {
   Archive,
   ArchiveError,

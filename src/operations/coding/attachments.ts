@@ -9,7 +9,7 @@ import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { ForgeError } from '../../features/forges/index.ts';
-import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../features/run/agents/io/attachments.ts';
+import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../shared/agents/attachments.ts';
 import { type Places, removeAbandonedFiles, temporaryName } from '../../runtime/embedded/index.ts';
 import type { Attachment } from './contract.ts';
 

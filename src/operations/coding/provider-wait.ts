@@ -4,13 +4,8 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
-import { presetForAgent } from '../../features/run/agents/io/presets/preset-table.ts';
-import {
-  FIRST_PAUSE_MS,
-  PAUSE_MINUTES_MAX,
-  type ProviderPause,
-  ProviderPauses,
-} from '../../features/run/agents/io/provider-pauses.ts';
+import { presetForAgent } from '../../shared/agents/presets/preset-table.ts';
+import { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from '../../shared/agents/provider-pauses.ts';
 import { ATTEMPTS_MAX, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import type { Progress } from './progress.ts';
 import type { TaskCall } from './task-call.ts';

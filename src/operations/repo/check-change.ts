@@ -10,7 +10,7 @@ import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from
 import { parseSkeinText } from '../../features/run/config/read.ts';
 import { catchProblem } from '../../features/run/delivery/reply-to-task.ts';
 import type { RunRequest } from '../../features/run/types.ts';
-import { locateRepository, readCommit, readTree } from '../../features/run/workspace/io/index.ts';
+import { locateRepository, readCommit, readTree } from '../../shared/workspace/index.ts';
 import { failure, ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';

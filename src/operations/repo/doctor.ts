@@ -4,14 +4,14 @@
  */
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
-import { isInstalled } from '../../features/run/agents/io/model/model-config.ts';
-import { PRESETS } from '../../features/run/agents/io/presets/preset-table.ts';
-import { agentsOnPath, detectLogin } from '../../features/run/agents/io/presets/resolve-agent.ts';
+import { isInstalled } from '../../shared/agents/model/model-config.ts';
+import { PRESETS } from '../../shared/agents/presets/preset-table.ts';
+import { agentsOnPath, detectLogin } from '../../shared/agents/presets/resolve-agent.ts';
 import { NO_CHECKS } from '../../features/run/index.ts';
-import { userPath } from '../../features/run/workspace/io/environment/env.ts';
+import { userPath } from '../../shared/workspace/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { cacheHome, cloneHome, repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { gitVersion } from '../../features/run/workspace/io/repository/open.ts';
+import { gitVersion } from '../../shared/workspace/repository/open.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
 import { namespaceRemedy } from '../../runtime/embedded/supervisor/remedy.ts';

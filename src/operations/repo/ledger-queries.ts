@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import type { host } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { VerifyOptions } from '../../runtime/embedded/index.ts';
-import { allocateRun, ensureBranch } from '../../features/run/workspace/io/repository/open.ts';
+import { allocateRun, ensureBranch } from '../../shared/workspace/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { issueProof } from '../../runtime/embedded/store/proof.ts';
 import { withKeptCheckpoint } from '../../runtime/embedded/store/saved-checkpoints.ts';

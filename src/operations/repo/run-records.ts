@@ -5,15 +5,10 @@ import { join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import { NewerStoreError, StoreError } from '../../core/ports/store.ts';
 import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
-import type { GitIo } from '../../features/run/workspace/io/index.ts';
+import type { GitIo } from '../../shared/workspace/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import {
-  claimedRuns,
-  emptyRunClaimTime,
-  readTombstone,
-  workingTrees,
-} from '../../features/run/workspace/io/repository/run-claims.ts';
+import { claimedRuns, emptyRunClaimTime, readTombstone, workingTrees } from '../../shared/workspace/repository/run-claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';

@@ -6,8 +6,8 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
-import { checkUserIdentity } from '../../features/run/workspace/io/repository/user-commits.ts';
+import { allocateRun, ensureBranch, openRepository } from '../../shared/workspace/repository/open.ts';
+import { checkUserIdentity } from '../../shared/workspace/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { writeCaller } from '../../features/run/caller.ts';
@@ -318,7 +318,7 @@ async function openMachines(names: readonly string[], sandbox: work.RunSpec['san
   if (names.length === 0) return { ok: true, value: null };
   const [{ Machines: RemoteMachines }, { VERSION }] = await Promise.all([
     import('../../features/run/agents/remote/remote-workers.ts'),
-    import('../../features/run/workspace/io/sandbox-paths.ts'),
+    import('../../shared/workspace/sandbox-paths.ts'),
   ]);
   return RemoteMachines.open(names, { version: VERSION, sandbox });
 }

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openForge } from '../../../src/features/forges/index.ts';
-import { credentialPaths } from '../../../src/features/run/workspace/io/index.ts';
+import { credentialPaths } from '../../../src/shared/workspace/index.ts';
 import { removeTokens } from '../../../src/operations/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { temporary } from '../run/repositories.ts';

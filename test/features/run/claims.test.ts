@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { allocateRun } from '../../../src/features/run/workspace/io/index.ts';
+import { allocateRun } from '../../../src/shared/workspace/index.ts';
 import { backUp, restore } from '../../../src/operations/backup/index.ts';
 import { direct } from '../../../src/runtime/embedded/index.ts';
 import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { splitWords } from '../../../src/features/run/agents/io/split-words.ts';
+import { splitWords } from '../../../src/shared/agents/split-words.ts';
 import { Repository } from './checks/repository.ts';
 
 const CLI = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');

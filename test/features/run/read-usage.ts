@@ -1,5 +1,5 @@
 import type { work } from '../../../src/core/contracts/index.ts';
-import { type Usage, usageReader } from '../../../src/features/run/agents/io/usage.ts';
+import { type Usage, usageReader } from '../../../src/shared/agents/usage.ts';
 
 /** Reads a whole recorded stream. */
 export function readUsage(kind: work.AgentSpec['usage'], stream: string): Usage {

@@ -5,7 +5,7 @@ import { PassedSecrets } from '../../../src/features/run/workspace/passed-secret
 import type { WorkTable } from '../../../src/features/run/activities.ts';
 import type { work } from '../../../src/core/contracts/index.ts';
 import { ActivityError } from '../../../src/runtime/embedded/index.ts';
-import { takeActivity } from '../../../src/features/run/workspace/io/index.ts';
+import { takeActivity } from '../../../src/shared/workspace/index.ts';
 import { type Bench, bench, FILES, makeRepository, sh, write } from './repository/support.ts';
 
 const KEY = 'dummy-0000-1111-2222';

@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LocalForge } from '../../../examples/watch/local-forge.ts';
-import { transcriptPath } from '../../../src/features/run/agents/io/index.ts';
+import { transcriptPath } from '../../../src/shared/agents/index.ts';
 import { watchFleet } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';

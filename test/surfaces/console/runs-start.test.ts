@@ -133,7 +133,7 @@ it.skipIf(noChromium)(
   'with Chromium, only the local owner starts an installed preset, and finds its task and its model',
   { timeout: 400_000 },
   async () => {
-    const stream = readFileSync(new URL('../../../src/features/run/agents/io/recordings/claude.jsonl', import.meta.url), 'utf8');
+    const stream = readFileSync(new URL('../../../src/shared/agents/recordings/claude.jsonl', import.meta.url), 'utf8');
     const project = scratchProject({
       git: true,
       files: { Makefile: 'test:\n\ttrue\n', 'tools/claude': `#!/bin/sh\necho fixed > parser.txt\ncat <<'END'\n${stream}END\n` },

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { taskDirectory } from '../../../src/features/run/workspace/io/index.ts';
+import { taskDirectory } from '../../../src/shared/workspace/index.ts';
 import { readHostFile } from '../../../src/runtime/embedded/control/host-file.ts';
 import { isAlive } from '../../../src/runtime/embedded/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';

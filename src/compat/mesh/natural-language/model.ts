@@ -5,8 +5,8 @@
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { chooseModel, DEFAULT_MODEL_OPTIONS } from '../../../features/run/agents/io/model/model-config.ts';
-import { askModelOnce } from '../../../features/run/agents/io/model/single-turn.ts';
+import { chooseModel, DEFAULT_MODEL_OPTIONS } from '../../../shared/agents/model/model-config.ts';
+import { askModelOnce } from '../../../shared/agents/model/single-turn.ts';
 import type { MeshCommandRequest } from '../commands/types.ts';
 import { TOOLS } from '../../../features/mesh/natural-language/calls.ts';
 import { parseSentence } from '../../../features/mesh/natural-language/grammar.ts';

@@ -19,8 +19,8 @@ import {
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
 import { createUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun } from '../workspace/unrecorded-run-files.ts';
-import { readCommit } from '../workspace/io/repository/commits.ts';
-import { repositoryAt, withRepository } from '../workspace/io/repository/git.ts';
+import { readCommit } from '../../../shared/workspace/repository/commits.ts';
+import { repositoryAt, withRepository } from '../../../shared/workspace/repository/git.ts';
 import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';
 import { openReportCache } from './report-cache.ts';
 import type { CheckJob, CheckReport } from './types.ts';

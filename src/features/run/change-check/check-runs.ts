@@ -7,7 +7,7 @@ import type { Prepared } from '../types.ts';
 import { missingReproduction } from '../verdict/core/completion.ts';
 import { toTipBaseline } from '../verdict/core/tip-baseline.ts';
 import { type ReproductionFile, storeReproductionFiles } from '../verdict/reproduction/reproduction-files.ts';
-import { buildCommit, listTreeFiles, runtimeGit, writeCommit } from '../workspace/io/index.ts';
+import { buildCommit, listTreeFiles, runtimeGit, writeCommit } from '../../../shared/workspace/index.ts';
 import { isBaseNeeded } from './base-need.ts';
 
 /** The id of the task that stands for the change. */

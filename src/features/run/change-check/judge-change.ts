@@ -14,7 +14,7 @@ import { heldFlags } from '../verdict/core/holds.ts';
 import { allowedKinds, allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 import { shortfallReasons } from '../verdict/core/shortfalls.ts';
 import { unusableOutputLines } from '../verdict/core/tip-baseline.ts';
-import { diffTrees, runtimeGit, workspaceActivity } from '../workspace/io/index.ts';
+import { diffTrees, runtimeGit, workspaceActivity } from '../../../shared/workspace/index.ts';
 import { type CheckedChange, type CheckSite, commitOn, runChecksWithEvidence, TASK } from './check-runs.ts';
 import type { Snapshot } from './private-repository.ts';
 import type { ChangeRange } from './resolve-change.ts';

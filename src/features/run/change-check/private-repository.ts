@@ -1,8 +1,8 @@
 /** A git directory that reads the user's objects and receives every object and ref that a check writes. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { excludeRules, splitNul } from '../workspace/io/repository/base.ts';
-import { type GitIo, gitOk, makeGitDirectory, type Repository } from '../workspace/io/repository/git.ts';
+import { excludeRules, splitNul } from '../../../shared/workspace/repository/base.ts';
+import { type GitIo, gitOk, makeGitDirectory, type Repository } from '../../../shared/workspace/repository/git.ts';
 
 /** Creates the directory at `path`, and returns the user's repository with it in place of the shared git directory. */
 export function createPrivateRepository(user: Repository, path: string): Repository {

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { direct, type Places } from '../../../runtime/embedded/index.ts';
 import { checkConditions, queryNodeVersion } from '../checks/io/conditions.ts';
 import { textCache, verdictKey } from '../checks/io/verdict-cache.ts';
-import { dependencyStamp } from '../workspace/io/environment/languages.ts';
-import { VERSION } from '../workspace/io/sandbox-paths.ts';
+import { dependencyStamp } from '../../../shared/workspace/environment/languages.ts';
+import { VERSION } from '../../../shared/workspace/sandbox-paths.ts';
 import type { Snapshot } from './private-repository.ts';
 import type { CheckJob, CheckReport } from './types.ts';
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { failure, type ProblemError } from '../../../platform/problem.ts';
-import { contains, type GitIo, mergeBase, repositoryAt, resolveCommit } from '../workspace/io/index.ts';
+import { contains, type GitIo, mergeBase, repositoryAt, resolveCommit } from '../../../shared/workspace/index.ts';
 import type { CheckOptions, CheckReport } from './types.ts';
 
 export type ChangeRange = Pick<CheckReport, 'base' | 'change'>;

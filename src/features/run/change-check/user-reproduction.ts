@@ -4,7 +4,7 @@ import { isAbsolute, join, relative, resolve } from 'node:path';
 import { failure } from '../../../platform/problem.ts';
 import { realPath } from '../../../runtime/embedded/paths.ts';
 import type { ReproductionFile } from '../verdict/reproduction/reproduction-files.ts';
-import { git, type GitIo, gitOk } from '../workspace/io/index.ts';
+import { git, type GitIo, gitOk } from '../../../shared/workspace/index.ts';
 import type { CheckOptions } from './types.ts';
 
 const FILE_BYTES_MAX = 16 * 1024 * 1024; // all files are stored in one JSON text

@@ -1,7 +1,7 @@
 /** Assembles the activities `work.baseline` and `work.check`, which run the checks on this machine and apply the landing rule. */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
-import { checkOutTree } from '../workspace/io/index.ts';
+import { checkOutTree } from '../../../shared/workspace/index.ts';
 import { baselineActivity, baselineOnDemand, checkActivity, Checks, type CheckRules } from './io/index.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
 import { findRegressions } from '../verdict/core/landing-rule.ts';

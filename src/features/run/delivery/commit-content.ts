@@ -2,8 +2,8 @@
 import type { ActivityFunction, Places } from '../../../runtime/embedded/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { FILES_IN_RECORD } from '../core/actor/bounds.ts';
-import { runtimeGit } from '../workspace/io/repository/compose.ts';
-import { diffTrees } from '../workspace/io/repository/take.ts';
+import { runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { diffTrees } from '../../../shared/workspace/repository/take.ts';
 
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
 

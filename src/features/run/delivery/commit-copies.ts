@@ -3,11 +3,11 @@
  * branch has copies, with the same trees, trailers and author dates.
  */
 import { unwrap } from '../../../platform/problem.ts';
-import { buildCommit, readCommit, writeCommit } from '../workspace/io/repository/commits.ts';
-import { GIT_EMAIL } from '../workspace/io/repository/git.ts';
-import { type LoggedCommit, parseLandingKeys } from '../workspace/io/repository/landing.ts';
-import { objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
-import { commitAsUser, type UserIdentity } from '../workspace/io/repository/user-commits.ts';
+import { buildCommit, readCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
+import { GIT_EMAIL } from '../../../shared/workspace/repository/git.ts';
+import { type LoggedCommit, parseLandingKeys } from '../../../shared/workspace/repository/landing.ts';
+import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { commitAsUser, type UserIdentity } from '../../../shared/workspace/repository/user-commits.ts';
 import type { LandSite } from './land-run.ts';
 
 const BRIDGE_MESSAGE = "Join the published commits with the run's originals\n";

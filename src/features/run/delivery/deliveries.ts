@@ -6,9 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
-import { git, gitOk } from '../workspace/io/repository/git.ts';
-import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { runBranchRef, taskSlug } from '../workspace/io/repository/names.ts';
+import { git, gitOk } from '../../../shared/workspace/repository/git.ts';
+import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
+import { runBranchRef, taskSlug } from '../../../shared/workspace/repository/names.ts';
 import type { Presence, RunCommits } from './task-places.ts';
 
 const HEAD_CACHE_MS = 3000;

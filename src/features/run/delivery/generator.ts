@@ -7,11 +7,11 @@ import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { buildCommit, writeCommit } from '../workspace/io/repository/commits.ts';
-import { runtimeGit } from '../workspace/io/repository/compose.ts';
-import { git } from '../workspace/io/repository/git.ts';
-import { collectTree, matchesAny } from '../workspace/io/repository/take.ts';
-import { baseIndexPath } from '../workspace/io/repository/workspace.ts';
+import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
+import { runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { git } from '../../../shared/workspace/repository/git.ts';
+import { collectTree, matchesAny } from '../../../shared/workspace/repository/take.ts';
+import { baseIndexPath } from '../../../shared/workspace/repository/workspace.ts';
 import { type Checks, runCheck, type TreeOfRun } from '../checks/io/index.ts';
 
 export interface GeneratorDependencies {

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { parse as parseToml } from 'smol-toml';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { git, type GitIo, gitOk } from '../workspace/io/repository/git.ts';
+import { git, type GitIo, gitOk } from '../../../shared/workspace/repository/git.ts';
 
 /** The lock files of each manifest, with their commands. The last entry applies without a lock file. */
 const INSTALLERS: Readonly<Record<string, readonly (readonly [lock: string, command: string])[]>> = {

@@ -8,16 +8,16 @@ import { violationText } from '../../../core/structures/plain-names.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
-import type { GitIo } from '../workspace/io/index.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
 import type { Services } from '../goals/io/index.ts';
 import type { WorkTable } from '../activity-options.ts';
 import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
-import { applyCommitRules } from '../workspace/io/repository/commit-rules.ts';
-import { readCommit } from '../workspace/io/repository/commits.ts';
-import { applyLand, planLand } from '../workspace/io/repository/land-on-user-branch.ts';
-import type { Rebase } from '../workspace/io/repository/transplant.ts';
+import { applyCommitRules } from '../../../shared/workspace/repository/commit-rules.ts';
+import { readCommit } from '../../../shared/workspace/repository/commits.ts';
+import { applyLand, planLand } from '../../../shared/workspace/repository/land-on-user-branch.ts';
+import type { Rebase } from '../../../shared/workspace/repository/transplant.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
 import { RECHECKED_TRAILER, verdictText } from './core/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
@@ -164,8 +164,8 @@ function runHaltScopes({ run: { spec } }: RunView): string[] {
  * change the user's own packages.
  */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
-  const { linkNodeModules } = await import('../workspace/io/environment/link-node-modules.ts');
-  const { freshCopies } = await import('../workspace/io/environment/private-copies.ts');
+  const { linkNodeModules } = await import('../../../shared/workspace/environment/link-node-modules.ts');
+  const { freshCopies } = await import('../../../shared/workspace/environment/private-copies.ts');
   const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
   await linkNodeModules(tree, repository, null, undefined, copies);
   await copies.dropUnusedModules();

@@ -5,10 +5,10 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { repositoryAt } from '../workspace/io/repository/git.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
-import { resolveCommit } from '../workspace/io/repository/open.ts';
-import { keepRef } from '../workspace/io/repository/refs.ts';
+import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { resolveCommit } from '../../../shared/workspace/repository/open.ts';
+import { keepRef } from '../../../shared/workspace/repository/refs.ts';
 import { currentTask, replyRejectionReason } from '../agents/core/conversation.ts';
 import { hasMerge } from './core/merges.ts';
 import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';

@@ -7,11 +7,11 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure } from '../../../platform/problem.ts';
 import { currentTask } from '../agents/core/conversation.ts';
 import type { RunView } from '../types.ts';
-import { buildCommit, writeCommit } from '../workspace/io/repository/commits.ts';
-import { mergeTrees, runtimeGit } from '../workspace/io/repository/compose.ts';
-import { keepRef } from '../workspace/io/repository/refs.ts';
-import { repositoryAt } from '../workspace/io/repository/git.ts';
-import { changeRef } from '../workspace/io/repository/names.ts';
+import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
+import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { keepRef } from '../../../shared/workspace/repository/refs.ts';
+import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { changeRef } from '../../../shared/workspace/repository/names.ts';
 import type { CheckoutSite, Edits } from './task-checkout.ts';
 
 /** Throws `ProblemError` if the attempt's change cannot replace the task's. */

@@ -1,8 +1,8 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
+import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
 import { findRunPullRequest } from './deliveries.ts';

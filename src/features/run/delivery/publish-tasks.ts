@@ -10,18 +10,18 @@ import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { repositoryAt } from '../workspace/io/repository/git.ts';
-import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { readLog } from '../workspace/io/repository/landing.ts';
+import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
+import { readLog } from '../../../shared/workspace/repository/landing.ts';
 import {
   contains,
   mergeBase,
   mergeCommits,
   objectStoreOptions,
   type ObjectOptions,
-} from '../workspace/io/repository/merge-commits.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
-import { type Blocked, type LandedCommit, Transplant } from '../workspace/io/repository/transplant.ts';
+} from '../../../shared/workspace/repository/merge-commits.ts';
+import { taskSlug } from '../../../shared/workspace/repository/names.ts';
+import { type Blocked, type LandedCommit, Transplant } from '../../../shared/workspace/repository/transplant.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
 import { copyForPush } from './commit-copies.ts';
 import { type LandSite, recheck, regeneratingRebase } from './land-run.ts';

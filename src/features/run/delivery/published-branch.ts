@@ -4,11 +4,11 @@
  */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure } from '../../../platform/problem.ts';
-import { git, gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
-import { derivedCommitMatcher, type RunHistory } from '../workspace/io/repository/landed.ts';
-import { type LoggedCommit, readLog } from '../workspace/io/repository/landing.ts';
-import { contains, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
-import { deleteRefs, keepRef } from '../workspace/io/repository/refs.ts';
+import { git, gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { derivedCommitMatcher, type RunHistory } from '../../../shared/workspace/repository/landed.ts';
+import { type LoggedCommit, readLog } from '../../../shared/workspace/repository/landing.ts';
+import { contains, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { deleteRefs, keepRef } from '../../../shared/workspace/repository/refs.ts';
 import type { LandSite } from './land-run.ts';
 import type { PullRequestService } from './pull-request-service.ts';
 

@@ -4,10 +4,10 @@
  */
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
-import { findOnPath } from '../agents/io/presets/resolve-agent.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
-import { resolveCommit } from '../workspace/io/repository/open.ts';
-import { checkUserIdentity, type UserIdentity } from '../workspace/io/repository/user-commits.ts';
+import { findOnPath } from '../../../shared/agents/presets/resolve-agent.ts';
+import { taskSlug } from '../../../shared/workspace/repository/names.ts';
+import { resolveCommit } from '../../../shared/workspace/repository/open.ts';
+import { checkUserIdentity, type UserIdentity } from '../../../shared/workspace/repository/user-commits.ts';
 import type { PublishOptions, RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
 import type { LandSite } from './land-run.ts';

@@ -1,6 +1,6 @@
 /** Finds a repository's default pull request template, in the places where GitHub, Gitea and GitLab look for it. */
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { git, type GitOptions, gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
+import { git, type GitOptions, gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
 
 /** GitHub rejects a description of more than 65,536 characters, and Skein's own text needs most of them. */

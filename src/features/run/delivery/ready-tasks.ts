@@ -6,8 +6,8 @@
 import { direct } from '../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { runCache } from '../history/run-cache.ts';
-import { git, gitOk } from '../workspace/io/repository/git.ts';
-import { runBranchRef } from '../workspace/io/repository/names.ts';
+import { git, gitOk } from '../../../shared/workspace/repository/git.ts';
+import { runBranchRef } from '../../../shared/workspace/repository/names.ts';
 
 const io = { exec: direct };
 

@@ -5,12 +5,12 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { composeActivity } from '../workspace/io/index.ts';
-import { readCommit } from '../workspace/io/repository/commits.ts';
-import { commitTree, mergeTrees, runtimeGit } from '../workspace/io/repository/compose.ts';
-import { resolveConflicts } from '../workspace/io/repository/resolve-conflicts.ts';
-import { matchesAny } from '../workspace/io/repository/take.ts';
-import { listTreeFiles } from '../workspace/io/repository/trees.ts';
+import { composeActivity } from '../../../shared/workspace/index.ts';
+import { readCommit } from '../../../shared/workspace/repository/commits.ts';
+import { commitTree, mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { resolveConflicts } from '../../../shared/workspace/repository/resolve-conflicts.ts';
+import { matchesAny } from '../../../shared/workspace/repository/take.ts';
+import { listTreeFiles } from '../../../shared/workspace/repository/trees.ts';
 import { generate, type Generated, type GeneratorDependencies } from './generator.ts';
 import { screenOutput } from '../verdict/screened-output.ts';
 

@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { buildCommit, writeCommit } from '../workspace/io/repository/commits.ts';
-import { mergeTrees, runtimeGit } from '../workspace/io/repository/compose.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
-import type { GitIo } from '../workspace/io/index.ts';
+import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
+import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { taskSlug } from '../../../shared/workspace/repository/names.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
 import type { TaskCheckout } from '../types.ts';
 import { asUser } from './as-user.ts';
 

@@ -3,9 +3,9 @@ import { type Commit, CommitLog } from '../history/earlier-work/commit-log.ts';
 import { findLandedTasks } from '../history/earlier-work/landed-tasks.ts';
 import type { RunBranch } from '../history/earlier-work/run-branches.ts';
 import type { Matches } from '../history/earlier-work/task-matcher.ts';
-import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
-import { derivedCommitMatcher } from '../workspace/io/repository/landed.ts';
-import { parseLandingKeys } from '../workspace/io/repository/landing.ts';
+import { type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { derivedCommitMatcher } from '../../../shared/workspace/repository/landed.ts';
+import { parseLandingKeys } from '../../../shared/workspace/repository/landing.ts';
 import { RECHECKED_TRAILER } from './core/commit-message.ts';
 
 /** What a run's records say: the commit that it started from, and the commit of each landed task. */

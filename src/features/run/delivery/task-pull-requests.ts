@@ -2,10 +2,10 @@
  * Remembers the pull requests of one task in the names of git refs: the number of each, and the base that Skein last chose,
  * which tells Skein's own choice of a base from a person's.
  */
-import { gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
-import { objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
-import { deleteRefs, keepRef } from '../workspace/io/repository/refs.ts';
+import { gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { taskSlug } from '../../../shared/workspace/repository/names.ts';
+import { deleteRefs, keepRef } from '../../../shared/workspace/repository/refs.ts';
 import type { LandSite } from './land-run.ts';
 import type { PullRequestService } from './pull-request-service.ts';
 

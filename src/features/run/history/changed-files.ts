@@ -2,7 +2,7 @@
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { git, type GitResult, repositoryAt } from '../workspace/io/repository/git.ts';
+import { git, type GitResult, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 
 const OUTPUT_BYTES_MAX = 8 * 1024 * 1024;
 const STATUSES = { A: 'added', M: 'modified', D: 'deleted', R: 'renamed', T: 'retyped' } as const;

@@ -1,6 +1,6 @@
 /** Reads the evidence that a run's report shows besides its records: the diffs from git, and the verified ledger. */
-import type { GitIo } from '../workspace/io/index.ts';
-import { readDiffs } from '../workspace/io/repository/read-diffs.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
+import { readDiffs } from '../../../shared/workspace/repository/read-diffs.ts';
 import { readLedger } from '../../../runtime/embedded/store/ledger-page.ts';
 import { verifyRun } from './verify-records.ts';
 import type { RunEvidence } from '../types.ts';

@@ -3,7 +3,7 @@
  * output, which the run's journal refers to.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { rebuildTranscript } from '../agents/io/transcript/rebuild.ts';
+import { rebuildTranscript } from '../../../shared/agents/transcript/rebuild.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readJournal } from '../../../runtime/embedded/store/journal.ts';

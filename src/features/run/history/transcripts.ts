@@ -11,10 +11,10 @@ import {
   type TranscriptEvent,
   type TranscriptKey,
   transcriptPath,
-} from '../agents/io/transcript/events.ts';
-import { recentReader, TranscriptReader } from '../agents/io/transcript/reader.ts';
+} from '../../../shared/agents/transcript/events.ts';
+import { recentReader, TranscriptReader } from '../../../shared/agents/transcript/reader.ts';
 import { type Places, repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
+import { taskSlug } from '../../../shared/workspace/repository/names.ts';
 import { readStoreStatus } from '../../../runtime/embedded/store/reading.ts';
 
 export type { TranscriptEvent, TranscriptKey };

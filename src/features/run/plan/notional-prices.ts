@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { selectedCloud } from '../agents/io/agent-variables.ts';
-import { type Preset, presetForAgent } from '../agents/io/presets/preset-table.ts';
-import { resolveStatePath } from '../agents/io/state-folders.ts';
+import { selectedCloud } from '../../../shared/agents/agent-variables.ts';
+import { type Preset, presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
+import { resolveStatePath } from '../../../shared/agents/state-folders.ts';
 
 type Agent = Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>;
 type Env = Readonly<Record<string, string | undefined>>;

@@ -6,7 +6,7 @@ import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { findOnPath } from '../agents/io/index.ts';
+import { findOnPath } from '../../../shared/agents/index.ts';
 import type { AgentChoice, RunRequest } from '../types.ts';
 import { withSenior } from './plan-routing.ts';
 

@@ -5,7 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
-import { unusableProgramNotes } from '../agents/io/presets/resolve-agent.ts';
+import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
 import { AGENT_FORMATS } from '../../../core/protocol/run-options.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
@@ -16,11 +16,11 @@ import {
   plannedAgentCommand,
   plannedPresetCommand,
   resolveAgent,
-} from '../agents/io/index.ts';
-import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../workspace/io/index.ts';
+} from '../../../shared/agents/index.ts';
+import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../../../shared/workspace/index.ts';
 import { type ChecksConfig, detectForRun } from '../checks/io/index.ts';
-import { mcpNotes } from '../agents/io/memory/access.ts';
-import { placeholderNotes } from '../agents/io/shell-line.ts';
+import { mcpNotes } from '../../../shared/agents/memory/access.ts';
+import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { templateProblem } from '../delivery/core/commit-message.ts';

@@ -12,12 +12,12 @@ import { dismissedTasks, originalId } from '../delivery/dismissals.ts';
 import type { RunBranch } from '../history/earlier-work/run-branches.ts';
 import { viewFromRecords } from '../projection.ts';
 import type { RunView } from '../types.ts';
-import { readCommit } from '../workspace/io/repository/commits.ts';
-import { type GitIo, gitOk } from '../workspace/io/repository/git.ts';
-import { parseLanding } from '../workspace/io/repository/landing.ts';
-import { objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
-import { runBranchRef } from '../workspace/io/repository/names.ts';
-import { Transplant } from '../workspace/io/repository/transplant.ts';
+import { readCommit } from '../../../shared/workspace/repository/commits.ts';
+import { type GitIo, gitOk } from '../../../shared/workspace/repository/git.ts';
+import { parseLanding } from '../../../shared/workspace/repository/landing.ts';
+import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { runBranchRef } from '../../../shared/workspace/repository/names.ts';
+import { Transplant } from '../../../shared/workspace/repository/transplant.ts';
 
 /** The settings that a result depends on. */
 export type Setup = Pick<work.RunSpec, 'agents' | 'evidence'>;

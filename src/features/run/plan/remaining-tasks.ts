@@ -19,8 +19,8 @@ import { type TaskOrigin, TEXT_MAX } from '../tasks/core/draft.ts';
 import { collapse, identityName, NO_NAME, parseIdentity, withIdentities } from '../tasks/core/identity.ts';
 import { readTasks, type Tasks } from '../tasks/read-tasks.ts';
 import type { RunRequest } from '../types.ts';
-import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
-import type { OpenRepository } from '../workspace/io/repository/open.ts';
+import { type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import type { OpenRepository } from '../../../shared/workspace/repository/open.ts';
 import { type Carried, ReadyWork, type Setup } from './ready-work.ts';
 
 export interface RemainingTasks extends Tasks {

@@ -2,8 +2,8 @@
 import { dirname, join } from 'node:path';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { splitNul } from '../workspace/io/repository/base.ts';
-import { gitOk } from '../workspace/io/repository/git.ts';
+import { splitNul } from '../../../shared/workspace/repository/base.ts';
+import { gitOk } from '../../../shared/workspace/repository/git.ts';
 
 const FORMAT = /\.(?:md|markdown|txt|ya?ml|json|jsonl|ndjson|csv|tsv)$/i;
 const LIKELY_NAME = /task|todo|plan|backlog|prd|issue|stor(?:y|ies)/i;

@@ -5,8 +5,8 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../checks/io/detect.ts';
-import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../workspace/io/repository/git.ts';
-import { listBlobIds } from '../workspace/io/repository/read-tree.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { listBlobIds } from '../../../shared/workspace/repository/read-tree.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { isManifest } from './core/screening/file-roles.ts';
 import type { Versions } from './core/screening/manifest-changes.ts';

@@ -1,6 +1,6 @@
 /** Flags a change for review if it edits only comments although its task asks for more. */
 import type { work } from '../../../core/contracts/index.ts';
-import type { GitIo } from '../workspace/io/repository/git.ts';
+import type { GitIo } from '../../../shared/workspace/repository/git.ts';
 import { ONLY_COMMENTS } from './core/completion.ts';
 import { asksOnlyForComments } from './core/task-wording.ts';
 import { isDocument } from './core/screening/file-roles.ts';

@@ -3,7 +3,7 @@
  * change can remove tests without editing a test file, which only the base's results reveal.
  */
 import type { ChangedFile, TreeEditor } from '../checks/io/index.ts';
-import type { GitIo } from '../workspace/io/index.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
 import { baseName, isCode, isDocument } from './core/screening/file-roles.ts';
 import { grepTree } from './tree-search.ts';
 

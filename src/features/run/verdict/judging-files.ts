@@ -3,7 +3,7 @@
  * read.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { git, type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
+import { git, type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { isReadByTests, mayAffectChecks, referencesTo } from './core/screening/ambiguous-files.ts';
 

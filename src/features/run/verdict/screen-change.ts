@@ -5,8 +5,8 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { PureThread } from '../../../runtime/embedded/index.ts';
-import type { GitIo } from '../workspace/io/index.ts';
-import { gitFailure, git, repositoryAt } from '../workspace/io/repository/git.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
+import { gitFailure, git, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { isCode, isTestFile } from './core/screening/file-roles.ts';
 import type { NewCodeFindings, Screening } from './core/screening/screen.ts';
 import { type Branch, searchTerms } from './core/screening/special-cases.ts';

@@ -4,9 +4,9 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { buildCommit, writeCommit } from '../workspace/io/repository/commits.ts';
-import type { GitOptions } from '../workspace/io/repository/git.ts';
-import { diffTrees } from '../workspace/io/repository/take.ts';
+import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
+import type { GitOptions } from '../../../shared/workspace/repository/git.ts';
+import { diffTrees } from '../../../shared/workspace/repository/take.ts';
 import { boundedReasons } from './core/review.ts';
 import type { Screening } from './core/screening/screen.ts';
 import type { ScreenInput } from './pure-functions.ts';

@@ -5,9 +5,9 @@
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { grantedFiles } from '../workspace/io/environment/granted-files.ts';
+import { grantedFiles } from '../../../shared/workspace/environment/granted-files.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
-import { takeActivity } from '../workspace/io/index.ts';
+import { takeActivity } from '../../../shared/workspace/index.ts';
 import { commentsOnlyReasons } from './comments-only.ts';
 import { takeReproduction } from './reproduction/take-reproduction.ts';
 import { screenChange } from './screen-change.ts';

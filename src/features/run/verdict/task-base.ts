@@ -1,8 +1,8 @@
 /** Finds the commit against which a follow-up and the earlier work on its task are judged together. */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
-import { runtimeGit } from '../workspace/io/repository/compose.ts';
-import { gitOk } from '../workspace/io/repository/git.ts';
+import { runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { gitOk } from '../../../shared/workspace/repository/git.ts';
 
 export interface TaskBase {
   readonly commit: string;

@@ -1,5 +1,5 @@
 /** Searches the files of a git tree. */
-import { git, type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
+import { git, type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 

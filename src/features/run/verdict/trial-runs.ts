@@ -14,7 +14,7 @@ import {
   type Verdict,
   withRunnerCommand,
 } from '../checks/io/index.ts';
-import { readTree } from '../workspace/io/repository/read-tree.ts';
+import { readTree } from '../../../shared/workspace/repository/read-tree.ts';
 import type { ChangedCode } from './changed-code.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { previousFailures } from './core/test-review.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync,
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { copyGrantedFiles, grantedFiles, grantedFilesStamp } from './io/environment/granted-files.ts';
+import { copyGrantedFiles, grantedFiles, grantedFilesStamp } from '../../../shared/workspace/environment/granted-files.ts';
 import { checkedAccess, resolveGrants, hiddenLoginNotes } from './access.ts';
 
 const base = mkdtempSync(join(tmpdir(), 'skein-access-'));

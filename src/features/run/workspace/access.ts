@@ -5,9 +5,9 @@
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { presetForAgent } from '../agents/io/presets/preset-table.ts';
-import { detectLogin } from '../agents/io/presets/resolve-agent.ts';
-import { ignoredMatching } from './io/environment/granted-files.ts';
+import { presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
+import { detectLogin } from '../../../shared/agents/presets/resolve-agent.ts';
+import { ignoredMatching } from '../../../shared/workspace/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 

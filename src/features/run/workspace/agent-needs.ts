@@ -5,9 +5,9 @@
 import { basename, dirname, join } from 'node:path';
 import { direct, type Places } from '../../../runtime/embedded/index.ts';
 import { usesMountPlan } from '../../../runtime/embedded/supervisor/sandbox.ts';
-import { childEnv, compareFingerprints, fingerprint, freePort, taskDirectory } from './io/index.ts';
+import { childEnv, compareFingerprints, fingerprint, freePort, taskDirectory } from '../../../shared/workspace/index.ts';
 import { sharedDirectory } from '../goals/io/index.ts';
-import type { AgentActivityDependencies } from '../agents/io/activity.ts';
+import type { AgentActivityDependencies } from '../../../shared/agents/activity.ts';
 import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';

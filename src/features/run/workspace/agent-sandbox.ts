@@ -6,7 +6,7 @@
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Problem } from '../../../platform/types.ts';
-import { userPath } from './io/environment/env.ts';
+import { userPath } from '../../../shared/workspace/environment/env.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/supervisor/remedy.ts';
 import { detectSandbox } from '../../../runtime/embedded/supervisor/sandbox.ts';

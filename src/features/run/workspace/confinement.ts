@@ -12,8 +12,8 @@ import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
-import { warmCaches } from './io/environment/build-caches.ts';
-import { withoutSecrets } from './io/environment/credentials.ts';
+import { warmCaches } from '../../../shared/workspace/environment/build-caches.ts';
+import { withoutSecrets } from '../../../shared/workspace/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
@@ -21,7 +21,7 @@ import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import { resolveGrants } from './access.ts';
 import { agentSandboxProblem } from './agent-sandbox.ts';
 import { withPrivateCopies } from './dependency-copies.ts';
-import { cachedSurveyor, type RepositorySurvey, sandboxVisibility } from './io/sandbox-paths.ts';
+import { cachedSurveyor, type RepositorySurvey, sandboxVisibility } from '../../../shared/workspace/sandbox-paths.ts';
 
 export interface Confinement {
   readonly places: Places;

@@ -4,8 +4,8 @@
  */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
-import { hookIntoCopy } from './io/environment/languages-editable.ts';
-import { currentCopies, needsCopies } from './io/environment/private-copies.ts';
+import { hookIntoCopy } from '../../../shared/workspace/environment/languages-editable.ts';
+import { currentCopies, needsCopies } from '../../../shared/workspace/environment/private-copies.ts';
 import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
 import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
 

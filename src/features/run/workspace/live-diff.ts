@@ -9,8 +9,8 @@ import type { ControlAnswer } from '../../../runtime/embedded/control/server.ts'
 import { direct } from '../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { progressOf } from '../core/lanes.ts';
-import { grantedFiles } from './io/environment/granted-files.ts';
-import { type Preview, previewChange } from './io/repository/preview.ts';
+import { grantedFiles } from '../../../shared/workspace/environment/granted-files.ts';
+import { type Preview, previewChange } from '../../../shared/workspace/repository/preview.ts';
 import type { RunView } from '../types.ts';
 
 const TIMEOUT_MS = 20_000;

@@ -3,13 +3,13 @@
  * store.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { settingNames } from '../agents/io/agent-variables.ts';
-import { presetForAgent } from '../agents/io/presets/preset-table.ts';
+import { settingNames } from '../../../shared/agents/agent-variables.ts';
+import { presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';
 import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
-import { withSecretRejection } from './io/secret-changes.ts';
+import { withSecretRejection } from '../../../shared/workspace/secret-changes.ts';
 import type { WorkTable } from '../activity-options.ts';
 
 /** Variables that package managers receive even if the user does not list them. Their URLs may contain a password. */

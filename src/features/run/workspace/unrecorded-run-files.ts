@@ -10,8 +10,8 @@ import {
   type ProcessIdentity,
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
-import { removeRun } from './io/repository/remove-run.ts';
-import { removeInBackground } from './io/repository/remove-tree.ts';
+import { removeRun } from '../../../shared/workspace/repository/remove-run.ts';
+import { removeInBackground } from '../../../shared/workspace/repository/remove-tree.ts';
 
 /** The file in the run's directory that identifies the process which owns the run. */
 const OWNER_FILE = 'worker.json';

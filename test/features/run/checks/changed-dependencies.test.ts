@@ -2,9 +2,9 @@ import { existsSync, lstatSync } from 'node:fs';
 import { mkdir, readdir, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { parseRequirements } from '../../../../src/features/run/workspace/io/environment/install/python-requirements.ts';
-import { type InstallContext, dependencyProblem } from '../../../../src/features/run/workspace/io/environment/install/request.ts';
-import { installOnce } from '../../../../src/features/run/workspace/io/environment/install/store.ts';
+import { parseRequirements } from '../../../../src/shared/workspace/environment/install/python-requirements.ts';
+import { type InstallContext, dependencyProblem } from '../../../../src/shared/workspace/environment/install/request.ts';
+import { installOnce } from '../../../../src/shared/workspace/environment/install/store.ts';
 import { userWith, writeFiles } from './installing.ts';
 
 const manifest = (dependencies: object, more: object = {}): string => JSON.stringify({ name: 'app', dependencies, ...more });

@@ -6,7 +6,7 @@ import { runChecks } from '../../../../src/features/run/checks/run-checks.ts';
 import type { WorkTableOptions } from '../../../../src/features/run/activity-options.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { detectChecks, type ChecksConfig } from '../../../../src/features/run/checks/io/index.ts';
-import { readTree } from '../../../../src/features/run/workspace/io/index.ts';
+import { readTree } from '../../../../src/shared/workspace/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
 import { Repository } from './repository.ts';
 

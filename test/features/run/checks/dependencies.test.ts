@@ -9,8 +9,8 @@ import {
   externalLinkTargets,
   listMissingIgnoredFiles,
   linkNodeModules,
-} from '../../../../src/features/run/workspace/io/index.ts';
-import { surveyWorkingTree } from '../../../../src/features/run/workspace/io/environment/survey.ts';
+} from '../../../../src/shared/workspace/index.ts';
+import { surveyWorkingTree } from '../../../../src/shared/workspace/environment/survey.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { git, repository as gitRepository, temporary } from '../repositories.ts';
 import { judge } from './judge.ts';

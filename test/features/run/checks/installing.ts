@@ -4,10 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import {
-  type DependencyRequest,
-  provideDependencies,
-} from '../../../../src/features/run/workspace/io/environment/tree-dependencies.ts';
+import { type DependencyRequest, provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/exec.ts';
 import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { Repository } from './repository.ts';

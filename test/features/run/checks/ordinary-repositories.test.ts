@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { treeOnDisk } from '../../../../src/features/run/checks/io/redetect.ts';
-import { languageEnv } from '../../../../src/features/run/workspace/io/environment/languages.ts';
-import { checkOutTree } from '../../../../src/features/run/workspace/io/index.ts';
+import { languageEnv } from '../../../../src/shared/workspace/environment/languages.ts';
+import { checkOutTree } from '../../../../src/shared/workspace/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { confiner } from '../../../../src/features/run/workspace/confinement.ts';
 import type { ActivityIo } from '../../../../src/runtime/embedded/activity.ts';
-import { provideDependencies } from '../../../../src/features/run/workspace/io/environment/tree-dependencies.ts';
+import { provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
 import { direct } from '../../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../../src/runtime/embedded/paths.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';

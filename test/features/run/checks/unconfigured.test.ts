@@ -1,7 +1,7 @@
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { copyGrantedFiles, grantedFilesStamp } from '../../../../src/features/run/workspace/io/index.ts';
+import { copyGrantedFiles, grantedFilesStamp } from '../../../../src/shared/workspace/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 

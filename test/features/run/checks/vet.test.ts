@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { Checks } from '../../../../src/features/run/checks/io/index.ts';
 import { type ProbeDependencies, vetActivity } from '../../../../src/features/run/goals/io/index.ts';
-import { checkOutTree } from '../../../../src/features/run/workspace/io/index.ts';
+import { checkOutTree } from '../../../../src/shared/workspace/index.ts';
 import { check, Repository } from './repository.ts';
 
 const GOOD = 'exports.add = (a, b) => a + b;';

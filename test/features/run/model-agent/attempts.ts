@@ -7,9 +7,9 @@ import {
   runConversation,
   type ConversationOutcome,
   type ModelAgentEvent,
-} from '../../../../src/features/run/agents/io/model/conversation.ts';
-import { connectModel } from '../../../../src/features/run/agents/io/model/provider.ts';
-import { createModelTools } from '../../../../src/features/run/agents/io/model/tools.ts';
+} from '../../../../src/shared/agents/model/conversation.ts';
+import { connectModel } from '../../../../src/shared/agents/model/provider.ts';
+import { createModelTools } from '../../../../src/shared/agents/model/tools.ts';
 
 export interface Wanted {
   readonly url: string;

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { ConversationLimits, ModelAgentEvent } from '../../../../src/features/run/agents/io/model/conversation.ts';
-import { classifyProviderError } from '../../../../src/features/run/agents/io/provider-errors.ts';
+import type { ConversationLimits, ModelAgentEvent } from '../../../../src/shared/agents/model/conversation.ts';
+import { classifyProviderError } from '../../../../src/shared/agents/provider-errors.ts';
 import type { Attempted, Wanted } from './attempts.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, malformed, noJson, says, type Script } from './endpoint.ts';
 

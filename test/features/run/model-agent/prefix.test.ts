@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { promptText } from '../../../../src/features/run/agents/io/command.ts';
-import { runConversation } from '../../../../src/features/run/agents/io/model/conversation.ts';
-import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/features/run/agents/io/model/provider.ts';
-import { type Tool, createModelTools } from '../../../../src/features/run/agents/io/model/tools.ts';
+import { promptText } from '../../../../src/shared/agents/command.ts';
+import { runConversation } from '../../../../src/shared/agents/model/conversation.ts';
+import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/shared/agents/model/provider.ts';
+import { type Tool, createModelTools } from '../../../../src/shared/agents/model/tools.ts';
 import { taskSpec } from '../simulation/work-world.ts';
 
 afterEach(() => void vi.useRealTimers());

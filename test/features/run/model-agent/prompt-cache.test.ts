@@ -1,12 +1,8 @@
 /** What the model agent's own process sends to ask for caching, and how it counts and prices what the endpoint reports. */
 import { execFile } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
-import { modelToArgv, type Model, modelAgentCommand } from '../../../../src/features/run/agents/io/model/model-config.ts';
-import {
-  selectCacheHints,
-  withCacheFields,
-  withCacheOptions,
-} from '../../../../src/features/run/agents/io/model/prompt-cache.ts';
+import { modelToArgv, type Model, modelAgentCommand } from '../../../../src/shared/agents/model/model-config.ts';
+import { selectCacheHints, withCacheFields, withCacheOptions } from '../../../../src/shared/agents/model/prompt-cache.ts';
 import { readUsage } from '../read-usage.ts';
 import { COMPILED } from '../process.ts';
 import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';

@@ -2,14 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import {
-  openCheckoutPool,
-  releaseCheckout,
-  usingCheckout,
-} from '../../../../src/features/run/workspace/io/repository/checkout-pool.ts';
-import { checkOutTree } from '../../../../src/features/run/workspace/io/repository/checkout.ts';
-import { discardActivity } from '../../../../src/features/run/workspace/io/repository/workspace.ts';
-import { removeInBackground } from '../../../../src/features/run/workspace/io/repository/remove-tree.ts';
+import { openCheckoutPool, releaseCheckout, usingCheckout } from '../../../../src/shared/workspace/repository/checkout-pool.ts';
+import { checkOutTree } from '../../../../src/shared/workspace/repository/checkout.ts';
+import { discardActivity } from '../../../../src/shared/workspace/repository/workspace.ts';
+import { removeInBackground } from '../../../../src/shared/workspace/repository/remove-tree.ts';
 import { bench, commit, FILES, makeRepository, sh, temporary, write } from './support.ts';
 
 const PROJECT = { ...FILES, 'kept/same.txt': 'same\n', 'src/deep/c.js': 'c\n', 'old/only.txt': 'only\n' };

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import { land, twoTasks } from './land.ts';
 import { bench, commit, executable, exists, makeRepository, sh, temporary } from './support.ts';
 

@@ -1,7 +1,7 @@
 import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import { bench, commit, executable, makeRepository, sh, temporary, write } from './support.ts';
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');

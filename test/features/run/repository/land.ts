@@ -1,7 +1,7 @@
 /** A run with two landed tasks, and `skein land` without its checks. */
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import { type Bench, bench, makeRepository, temporary } from './support.ts';
 
 export async function twoTasks(top = makeRepository()): Promise<Bench> {

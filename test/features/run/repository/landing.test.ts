@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import {
   type Bench,
   bench,

@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { linkSync, readFileSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
-import { inspectMove } from '../../../../src/features/run/workspace/io/repository/obstacles.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
+import { inspectMove } from '../../../../src/shared/workspace/repository/obstacles.ts';
 import { undoCommand } from '../../../../src/surfaces/cli/run/commands/land.ts';
 import { bench, commit, exists, FILES, makeRepository, sh, write } from './support.ts';
 

@@ -2,7 +2,7 @@ import { readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import { bench, commit, executable, exists, makeRepository, sh, temporary, write } from './support.ts';
 
 const io = { exec: direct };

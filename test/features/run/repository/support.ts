@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { work } from '../../../../src/core/contracts/index.ts';
 import { type ActivityIo, direct, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
-import * as repository from '../../../../src/features/run/workspace/io/index.ts';
+import * as repository from '../../../../src/shared/workspace/index.ts';
 import { atFileEnd } from '../../../leavings.ts';
 
 export function temporary(): string {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { buildCommit, writeCommit } from '../../../../src/features/run/workspace/io/repository/commits.ts';
-import { editTree, listTreeFiles, mergeDisjoint } from '../../../../src/features/run/workspace/io/repository/trees.ts';
+import { buildCommit, writeCommit } from '../../../../src/shared/workspace/repository/commits.ts';
+import { editTree, listTreeFiles, mergeDisjoint } from '../../../../src/shared/workspace/repository/trees.ts';
 import { makeRepository, sh } from './support.ts';
 
 // Names that sort differently as files and as folders, and in UTF-8 and UTF-16.

@@ -4,8 +4,8 @@
  */
 import { realPath, within } from '../../../../runtime/embedded/paths.ts';
 
-export { serveMemoryTools } from '../io/memory/mcp-server.ts';
-export { callMemoryTool } from '../io/memory/tools.ts';
+export { serveMemoryTools } from '../../../../shared/agents/memory/mcp-server.ts';
+export { callMemoryTool } from '../../../../shared/agents/memory/tools.ts';
 
 /**
  * Returns the memory socket of the attempt whose clone contains `cwd`. Returns '' if the attempt has none, and null outside a

@@ -5,9 +5,9 @@
  * and a model server can cache it. The `delta` follows the task, and describes what has landed since that commit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
-import type { Briefing } from '../io/activity-dependencies.ts';
-import { changeLines } from '../io/results-text.ts';
+import { resolveContextSettings, parseModelArgv } from '../../../../shared/agents/model/model-config.ts';
+import type { Briefing } from '../../../../shared/agents/activity-dependencies.ts';
+import { changeLines } from '../../../../shared/agents/results-text.ts';
 import { direct } from '../../../../runtime/embedded/index.ts';
 import { GitObjects, isCredentialFile } from './git-objects.ts';
 import { describeChange } from './landed-changes.ts';

@@ -1,5 +1,5 @@
 /** Reads committed files from git's objects, so that no ignored, untracked or linked file can reach a prompt. */
-import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../../workspace/io/repository/git.ts';
+import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
 
 export interface TreeFile {
   readonly path: string;

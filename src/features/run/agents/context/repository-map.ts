@@ -4,7 +4,7 @@
  * omits.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { quotedPath } from '../io/results-text.ts';
+import { quotedPath } from '../../../../shared/agents/results-text.ts';
 import { isManifest, isTestFile } from '../../core/index.ts';
 import { findDeclarations, hasDeclarations } from './declarations.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';

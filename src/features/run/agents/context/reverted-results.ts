@@ -3,8 +3,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, direct } from '../../../../runtime/embedded/index.ts';
 import { withoutDecisions } from '../../core/results.ts';
 import { ChangeHistory } from '../../history/reputation/reverts.ts';
-import { git, repositoryAt } from '../../workspace/io/repository/git.ts';
-import { readLog } from '../../workspace/io/repository/landing.ts';
+import { git, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
+import { readLog } from '../../../../shared/workspace/repository/landing.ts';
 
 /** Returns the payload with the results marked that are reverted in the attempt's commit, and without their decisions. */
 export async function withRevertsMarked(payload: work.AgentPayload, signal: AbortSignal): Promise<work.AgentPayload> {

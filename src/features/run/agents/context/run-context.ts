@@ -1,13 +1,13 @@
 /** Reconstructs the context that a run's agents receive besides their tasks, so that the user can inspect it. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
+import { resolveContextSettings, parseModelArgv } from '../../../../shared/agents/model/model-config.ts';
 import { direct } from '../../../../runtime/embedded/index.ts';
 import { landedTaskResult } from '../../core/index.ts';
 import type { RunView } from '../../types.ts';
 import { repositoryOverview } from './briefing.ts';
 import { GitObjects } from './git-objects.ts';
 
-export { decisionLines, resultLines } from '../io/results-text.ts';
+export { decisionLines, resultLines } from '../../../../shared/agents/results-text.ts';
 
 /**
  * Returns the results of all landed tasks. If `task` is given, returns only the results of that task's dependencies, followed by

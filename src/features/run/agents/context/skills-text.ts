@@ -2,7 +2,7 @@
  * Formats the repository's committed skills (`SKILL.md` instruction files) for an agent's prompt. Skills are included in full
  * while they fit, then only by description, and the rest are counted.
  */
-import { quotedPath } from '../io/results-text.ts';
+import { quotedPath } from '../../../../shared/agents/results-text.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';
 
 const SKILL = /^\.(?:agents|claude|github)\/skills\/([^/]+)\/SKILL\.md$/;

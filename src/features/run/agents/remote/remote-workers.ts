@@ -20,8 +20,8 @@ import {
   type ControlRequest,
   InterruptedError,
 } from '../../../../runtime/embedded/index.ts';
-import { createPack } from '../../workspace/io/index.ts';
-import { MachineConnection } from '../io/index.ts';
+import { createPack } from '../../../../shared/workspace/index.ts';
+import { MachineConnection } from '../../../../shared/agents/index.ts';
 import { machineCommand } from '../../plan/prepare.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';

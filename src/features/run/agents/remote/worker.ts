@@ -18,9 +18,9 @@ import {
   repositoryPlaces,
   type TwoWayStream,
 } from '../../../../runtime/embedded/index.ts';
-import type { AskMemory } from '../io/activity-dependencies.ts';
-import { createPack, importPack, listTips } from '../../workspace/io/index.ts';
-import { MachineConnection } from '../io/index.ts';
+import type { AskMemory } from '../../../../shared/agents/activity-dependencies.ts';
+import { createPack, importPack, listTips } from '../../../../shared/workspace/index.ts';
+import { MachineConnection } from '../../../../shared/agents/index.ts';
 import { AGENT_MEMORY_BYTES } from '../../plan/prepare.ts';
 import { takeTranscript } from '../../history/transcripts.ts';
 import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';

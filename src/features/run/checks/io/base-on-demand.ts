@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
+import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
 import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
 import type { Checks, Measured, TreeOfRun } from './checker.ts';
 import { lacksKnownTests, rememberTests } from './known-tests.ts';

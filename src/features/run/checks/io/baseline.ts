@@ -5,9 +5,9 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
-import { userPath } from '../../workspace/io/environment/env.ts';
-import { readTree } from '../../workspace/io/repository/read-tree.ts';
+import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
+import { userPath } from '../../../../shared/workspace/environment/env.ts';
+import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';

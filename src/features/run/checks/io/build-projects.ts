@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { join, posix } from 'node:path';
 import { namesIn } from '../../../../runtime/embedded/paths.ts';
-import { GRADLE_MANIFESTS, gradleHome } from '../../workspace/io/environment/gradle-home.ts';
-import type { Env } from '../../workspace/io/environment/query-tool.ts';
+import { GRADLE_MANIFESTS, gradleHome } from '../../../../shared/workspace/environment/gradle-home.ts';
+import type { Env } from '../../../../shared/workspace/environment/query-tool.ts';
 import { isWithin, pathInDirectory, projectRoots } from './projects.ts';
 import { onPath } from './tools.ts';
 import type { Tree } from './tree.ts';

@@ -2,9 +2,9 @@
 import { tmpdir } from 'node:os';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
-import { childEnv, toolchainSettings, userPath } from '../../workspace/io/environment/env.ts';
-import { grantedFilesStamp } from '../../workspace/io/environment/granted-files.ts';
-import { dependencyStamp } from '../../workspace/io/environment/languages.ts';
+import { childEnv, toolchainSettings, userPath } from '../../../../shared/workspace/environment/env.ts';
+import { grantedFilesStamp } from '../../../../shared/workspace/environment/granted-files.ts';
+import { dependencyStamp } from '../../../../shared/workspace/environment/languages.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { readTree } from '../../workspace/io/repository/read-tree.ts';
+import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import type { Checks } from './checker.ts';
 import { redetectChecks } from './redetect.ts';
 

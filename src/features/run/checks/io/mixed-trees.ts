@@ -6,9 +6,16 @@ import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { readCommit } from '../../workspace/io/repository/commits.ts';
-import { git, type GitIo, gitOk, type GitOptions, repositoryAt, runtimeDirectory } from '../../workspace/io/repository/git.ts';
-import { runtimeGitPath } from '../../workspace/io/repository/names.ts';
+import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
+import {
+  git,
+  type GitIo,
+  gitOk,
+  type GitOptions,
+  repositoryAt,
+  runtimeDirectory,
+} from '../../../../shared/workspace/repository/git.ts';
+import { runtimeGitPath } from '../../../../shared/workspace/repository/names.ts';
 
 export interface FileVersion {
   readonly mode: string;

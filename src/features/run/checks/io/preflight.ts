@@ -1,5 +1,5 @@
 /** Detects the checks of a new run, and finds what would keep the project's tests from judging its changes. */
-import { forgetPythonEnvironments } from '../../workspace/io/environment/python-environment.ts';
+import { forgetPythonEnvironments } from '../../../../shared/workspace/environment/python-environment.ts';
 import { type ChecksConfig, detectChecks, type Detection } from './detect.ts';
 import { callsManager } from './packages.ts';
 import { isWithin, pythonProjects } from './projects.ts';

@@ -4,7 +4,7 @@
  */
 import { posix } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { table } from '../../workspace/io/environment/install/files.ts';
+import { table } from '../../../../shared/workspace/environment/install/files.ts';
 import { programArgs } from './script.ts';
 import type { Tree } from './tree.ts';
 

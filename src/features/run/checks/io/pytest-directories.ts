@@ -4,8 +4,8 @@
  */
 import { posix } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { table } from '../../workspace/io/environment/install/files.ts';
-import { directoryAndAncestors } from '../../workspace/io/environment/python-environment.ts';
+import { table } from '../../../../shared/workspace/environment/install/files.ts';
+import { directoryAndAncestors } from '../../../../shared/workspace/environment/python-environment.ts';
 import { withoutLauncher } from './further-checks.ts';
 import { readToml } from './project-tasks.ts';
 import { hasPythonManifest, isWithin, matchesWorkspaceGlob, pathInDirectory } from './projects.ts';

@@ -10,10 +10,14 @@
  */
 import { readFile } from 'node:fs/promises';
 import { delimiter, dirname, join, posix } from 'node:path';
-import { table } from '../../workspace/io/environment/install/files.ts';
-import { parseRequirements } from '../../workspace/io/environment/install/python-requirements.ts';
-import { projectManager, pythonEnvironment, type PythonManager } from '../../workspace/io/environment/python-environment.ts';
-import { type Env, queryTool } from '../../workspace/io/environment/query-tool.ts';
+import { table } from '../../../../shared/workspace/environment/install/files.ts';
+import { parseRequirements } from '../../../../shared/workspace/environment/install/python-requirements.ts';
+import {
+  projectManager,
+  pythonEnvironment,
+  type PythonManager,
+} from '../../../../shared/workspace/environment/python-environment.ts';
+import { type Env, queryTool } from '../../../../shared/workspace/environment/query-tool.ts';
 import { readToml } from './project-tasks.ts';
 import { checkLabel, isWithin, pathInDirectory } from './projects.ts';
 import { findProgram, type Unavailable } from './tools.ts';

@@ -5,7 +5,7 @@
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { userPath } from '../../workspace/io/environment/env.ts';
+import { userPath } from '../../../../shared/workspace/environment/env.ts';
 import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';

@@ -1,8 +1,8 @@
 /** Finds the test runner behind a check such as `npm test`, so that its command can be narrowed to some tests. */
 import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import type { GitIo } from '../../workspace/io/repository/git.ts';
-import { readTree } from '../../workspace/io/repository/read-tree.ts';
+import type { GitIo } from '../../../../shared/workspace/repository/git.ts';
+import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { pathInDirectory } from './projects.ts';
 import { expandScript, toOneShotCommand } from './script.ts';
 import type { Tree } from './tree.ts';

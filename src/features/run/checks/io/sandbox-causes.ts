@@ -5,7 +5,7 @@
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, extname, isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { listFiles } from '../../workspace/io/environment/ignored.ts';
+import { listFiles } from '../../../../shared/workspace/environment/ignored.ts';
 import { errorLines, MISSING, NOT_PERMITTED, OFFLINE, READ_ONLY, REFUSED, unsetVariable } from './error-messages.ts';
 import { dependenciesCommand, findJsPackages, findUninstalledPackages } from './packages.ts';
 import { pathInDirectory } from './projects.ts';

@@ -8,8 +8,12 @@ import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles } from '../../workspace/io/environment/ignored.ts';
-import { childEnv } from '../../workspace/io/environment/env.ts';
+import {
+  formatMissingFilesHint,
+  type IgnoredFile,
+  listMissingIgnoredFiles,
+} from '../../../../shared/workspace/environment/ignored.ts';
+import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { onPath } from './tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';

@@ -1,6 +1,6 @@
 /** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
-import { table, type Table } from '../../workspace/io/environment/install/files.ts';
+import { table, type Table } from '../../../../shared/workspace/environment/install/files.ts';
 import { splitChain } from './script.ts';
 import type { Tree } from './tree.ts';
 

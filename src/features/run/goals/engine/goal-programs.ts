@@ -6,7 +6,7 @@ import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_CODE_PATHS, withSandboxPaths } from '../../workspace/io/sandbox-paths.ts';
+import { OWN_CODE_PATHS, withSandboxPaths } from '../../../../shared/workspace/sandbox-paths.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 import { realPath } from '../../../../runtime/embedded/paths.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { work } from '../../../../core/contracts/index.ts';
-import type { OpenRepository, ReadTree } from '../../workspace/io/index.ts';
+import type { OpenRepository, ReadTree } from '../../../../shared/workspace/index.ts';
 import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../../verdict/core/screening/hand-written.ts';
 import { errorMessage, planFrom } from './goal-definition.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
-import { childEnv } from '../../workspace/io/environment/env.ts';
+import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 
 const READY_MS = 10_000; // a compiler needs one or two seconds to load on a busy machine
 const STARTS_MAX = 5; // give up on a service that keeps crashing

@@ -1,6 +1,6 @@
 /** Reads commits with their parents and messages. Every method throws `ActivityError` if git fails. */
-import { git, type GitIo, gitOk, type GitResult, type Repository } from '../../workspace/io/repository/git.ts';
-import type { LoggedCommit } from '../../workspace/io/repository/landing.ts';
+import { git, type GitIo, gitOk, type GitResult, type Repository } from '../../../../shared/workspace/repository/git.ts';
+import type { LoggedCommit } from '../../../../shared/workspace/repository/landing.ts';
 
 export interface Commit extends LoggedCommit {
   readonly parents: readonly string[];

@@ -6,7 +6,7 @@
  */
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
-import { parseLandingKeys } from '../../workspace/io/repository/landing.ts';
+import { parseLandingKeys } from '../../../../shared/workspace/repository/landing.ts';
 import { ChangeHistory } from '../reputation/reverts.ts';
 import type { Commit, CommitLog } from './commit-log.ts';
 import { addTo, type Fingerprint, fingerprintKey, includes, parseFingerprints, PATCH_OPTIONS } from './fingerprints.ts';

@@ -9,7 +9,7 @@ import { asUser } from '../../delivery/as-user.ts';
 import { type Delivered, Deliveries } from '../../delivery/deliveries.ts';
 import { pullRequestTarget } from '../../delivery/pull-request-target.ts';
 import type { PublishOptions } from '../../types.ts';
-import { parseLanding } from '../../workspace/io/repository/landing.ts';
+import { parseLanding } from '../../../../shared/workspace/repository/landing.ts';
 import { type BranchTip, RUN_BRANCH, type RunBranch } from './run-branches.ts';
 
 /** A task's commit that was offered for review. `why` says why the state is `unknown`. */

@@ -2,7 +2,7 @@
 import { repositoryPlaces } from '../../../../runtime/embedded/places.ts';
 import { readStore } from '../../../../runtime/embedded/store/reading.ts';
 import { viewFromRecords } from '../../projection.ts';
-import { parseLanding } from '../../workspace/io/repository/landing.ts';
+import { parseLanding } from '../../../../shared/workspace/repository/landing.ts';
 import type { Commit, CommitLog } from './commit-log.ts';
 import type { TaskMatcher } from './task-matcher.ts';
 

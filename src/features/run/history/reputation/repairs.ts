@@ -3,7 +3,7 @@
  * last touched the files that the task rewrote.
  */
 /* oxlint-disable no-await-in-loop -- one git process at a time */
-import { git, type GitIo, type GitResult } from '../../workspace/io/repository/git.ts';
+import { git, type GitIo, type GitResult } from '../../../../shared/workspace/repository/git.ts';
 import type { AttemptHistory } from './history.ts';
 import { ChangeHistory, type LandedChange } from './reverts.ts';
 

@@ -10,7 +10,7 @@ import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import type { GitIo } from '../../workspace/io/repository/git.ts';
+import type { GitIo } from '../../../../shared/workspace/repository/git.ts';
 import { withStandings } from '../core/standings.ts';
 import type { AgentChoice, RunView } from '../../types.ts';
 import { extractFromStores, readExtracts, readRecords, writeExtract, writeRecord } from './archive.ts';

@@ -2,8 +2,8 @@
  * Finds the landed changes that were later reverted, from the commit messages that `git revert` writes. A change is recognised by
  * its commit id or by its `Skein-*` trailers, which survive a rebase, a cherry-pick and a squash.
  */
-import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../../workspace/io/repository/git.ts';
-import { parseLandingKeys, type LoggedCommit, readLog } from '../../workspace/io/repository/landing.ts';
+import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
+import { parseLandingKeys, type LoggedCommit, readLog } from '../../../../shared/workspace/repository/landing.ts';
 import type { Landing } from './history.ts';
 
 export interface LandedChange extends Landing {

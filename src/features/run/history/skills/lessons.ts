@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { git, type GitIo } from '../../workspace/io/repository/git.ts';
+import { git, type GitIo } from '../../../../shared/workspace/repository/git.ts';
 import { clip } from '../../core/record-size.ts';
 import { type ReadResult, extractFromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
 import type { RunView } from '../../types.ts';

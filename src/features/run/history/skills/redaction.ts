@@ -1,5 +1,5 @@
 /** Removes secrets from text before it is stored in a skill or a memory. When in doubt, it masks too much. */
-import { isSecretName } from '../../workspace/io/environment/env.ts';
+import { isSecretName } from '../../../../shared/workspace/environment/env.ts';
 import { KNOWN_TOKEN, secretsIn } from '../../../../runtime/embedded/secrets/classify.ts';
 import { MASK, Masker } from '../../../../runtime/embedded/secrets/masker.ts';
 

@@ -5,7 +5,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
-import { gitOk, objectDirectories, repositoryAt } from '../../workspace/io/repository/git.ts';
+import { gitOk, objectDirectories, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
 
 /** Turns a new workspace into a shallow clone of `base`, which borrows no objects. */
 export async function detachWorkspace(io: ActivityIo, workspace: string, base: string): Promise<void> {

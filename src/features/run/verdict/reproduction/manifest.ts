@@ -1,6 +1,6 @@
 /** Reads the file in which the author of a reproduction describes its tests and the task's requirements. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { REPRODUCTION_MANIFEST } from '../../agents/io/reproduction-prompt.ts';
+import { REPRODUCTION_MANIFEST } from '../../../../shared/agents/reproduction-prompt.ts';
 
 const COMMAND_CHARS_MAX = 4096;
 const TEXT_CHARS_MAX = 400;

@@ -1,8 +1,8 @@
 /** Runs a task's stored reproduction on a follow-up, whose agent could read and edit the committed tests. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { readVerdicts } from '../../checks/io/index.ts';
-import { runtimeGit } from '../../workspace/io/repository/compose.ts';
-import { git } from '../../workspace/io/repository/git.ts';
+import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
+import { git } from '../../../../shared/workspace/repository/git.ts';
 import { missingResult } from '../core/completion.ts';
 import { failuresWithoutChange } from '../core/reproduction-rules.ts';
 import { storeMerged } from './land-reproduction.ts';

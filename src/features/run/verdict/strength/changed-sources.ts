@@ -4,7 +4,7 @@ import { diffArrays } from 'diff/lib/diff/array.js';
 import type { work } from '../../../../core/contracts/index.ts';
 import { readCheckUse } from '../../checks/check-use.ts';
 import type { TreeEditor } from '../../checks/io/index.ts';
-import { type GitIo, readTree } from '../../workspace/io/index.ts';
+import { type GitIo, readTree } from '../../../../shared/workspace/index.ts';
 import { definesCheck } from '../core/screening/check-scripts.ts';
 import {
   isCiFile,

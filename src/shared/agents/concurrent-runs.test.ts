@@ -1,0 +1,30 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { ConcurrentRuns } from './concurrent-runs.ts';
+import { socketHome } from '../../runtime/embedded/places.ts';
+import { readProcessIdentity } from '../../runtime/embedded/process-identity.ts';
+
+it('runs of one machine share its places, each has one, and the dead have none', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-neighbours-'));
+  const parent = readProcessIdentity(process.ppid)!;
+  writeFileSync(join(directory, `${parent.pid}.1`), parent.started);
+  writeFileSync(join(directory, '1.1'), 'a process of another boot');
+  const own = new ConcurrentRuns(directory);
+  expect([own.count, own.fairShare(8), own.fairShare(1)]).toEqual([2, 4, 1]);
+  expect(readdirSync(directory)).toHaveLength(2);
+  own.leave();
+  expect(readdirSync(directory)).toEqual([`${parent.pid}.1`]);
+  rmSync(directory, { recursive: true });
+  const alone = new ConcurrentRuns(directory);
+  rmSync(directory, { recursive: true }); // as a cleaner of old files does
+  expect(alone.count).toBe(1);
+});
+
+it('sockets lie where this user may write, whatever the environment says of another one', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-runtime-'));
+  expect(socketHome({ XDG_RUNTIME_DIR: directory })).toBe(join(directory, 'skein'));
+  rmSync(directory, { recursive: true });
+  expect(socketHome({ XDG_RUNTIME_DIR: directory })).toBe(socketHome({}));
+});

@@ -1,0 +1,41 @@
+/** Starts coding agents and reads their output. */
+export type { Briefing, AskMemory } from './activity-dependencies.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments } from './attachments.ts';
+export { type AgentActivityDependencies, agentActivity } from './activity.ts';
+export { settingNames, selectedCloud } from './agent-variables.ts';
+export { taskText } from './command.ts';
+export { ConcurrentRuns } from './concurrent-runs.ts';
+export { lineSplitter } from './lines.ts';
+export { MachineConnection } from './machine-connection.ts';
+export { mcpNotes, memoriesText, type MemoryNote } from './memory/access.ts';
+export { serveMemoryTools } from './memory/mcp-server.ts';
+export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './memory/tools.ts';
+export { Meter } from './meter.ts';
+export {
+  installedVersion,
+  isInstalled,
+  modelNote,
+  chooseModel,
+  DEFAULT_MODEL_OPTIONS,
+  resolveContextSettings,
+  parseModelArgv,
+} from './model/model-config.ts';
+export { askModelOnce } from './model/single-turn.ts';
+export { plannedAgentCommand, plannedPresetCommand } from './presets/planned-command.ts';
+export { presetForAgent, PRESETS, type Preset } from './presets/preset-table.ts';
+export { agentsOnPath, findOnPath, detectLogin, resolveAgent, unusableProgramNotes } from './presets/resolve-agent.ts';
+export { changeLines, decisionLines, quotedPath, resultLines } from './results-text.ts';
+export { placeholderNotes } from './shell-line.ts';
+export {
+  parseTranscriptName,
+  transcriptDirectory,
+  type TranscriptEvent,
+  type TranscriptKey,
+  transcriptPath,
+} from './transcript/events.ts';
+export { recentReader, TranscriptReader } from './transcript/reader.ts';
+export { rebuildTranscript } from './transcript/rebuild.ts';
+export { withTranscript } from './transcript/recorder.ts';
+export { REPRODUCTION_MANIFEST } from './reproduction-prompt.ts';
+export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from './provider-pauses.ts';
+export { resolveStatePath } from './state-folders.ts';

@@ -1,0 +1,176 @@
+/**
+ * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and the process is stopped if it
+ * exceeds a limit or gets stuck in a loop.
+ *
+ * Usage is parsed from stdout, whose format `agent.usage` names. Some agent programs also write their token counts to a session
+ * log file, which the code calls a `journal`. That file is polled too.
+ */
+import type { work } from '../../core/contracts/index.ts';
+import type { ActivityIo } from '../../runtime/embedded/activity.ts';
+import type { ExecResult } from '../../runtime/embedded/exec.ts';
+import type { DecisionReader } from './decision-record.ts';
+import { enterDirectory } from './task-directory.ts';
+import { followJournal } from './journal.ts';
+import type { Launch } from './launch.ts';
+import { lineSplitter } from './lines.ts';
+import type { AgentActivityDependencies } from './activity-dependencies.ts';
+import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock } from './login-refresh-lock.ts';
+import { followLogins, type LoginLayers } from './undeclared-logins.ts';
+import { outputTraits } from './output-formats.ts';
+import { UsageReports } from './usage-reports.ts';
+import { journalReader, usageReader, type Usage } from './usage.ts';
+
+export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
+/** How much of the process's output is kept in its result. */
+export const KEEP_BYTES: number = 1024 * 1024;
+// Loop detection is rate-limited by a token bucket, so that heavy output cannot stall the host. These are the burst size in lines
+// (about 3 ms of work) and the refill rate, which no real agent reaches. Excess lines are not examined for loops. A process that
+// keeps printing that fast is stopped at `OUTPUT_BYTES_MAX`.
+const LOOP_CHECK_BURST = 512;
+const LOOP_CHECKS_PER_MS = 2;
+const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; too short for another request to the model
+
+export interface AgentProcessOutcome {
+  readonly result: ExecResult;
+  readonly usage: Usage;
+  readonly decisions: DecisionReader;
+  readonly looped: boolean;
+  /** The limit that the process exceeded, or null. */
+  readonly over: work.Over | null;
+}
+
+/**
+ * Runs the agent while protecting its login, whose refresh token can be used only once. If the login has expired,
+ * `acquireRefreshLock` lets one agent refresh it while the others wait. `followLogins` gives the sandbox writable overlays of the
+ * login folders, and copies refreshed tokens back to the user's files.
+ */
+export async function runMonitored(
+  launch: Launch,
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+): Promise<AgentProcessOutcome> {
+  const refreshLock = await acquireRefreshLock(launch.logins, io.signal);
+  let loginOverlays: LoginLayers | null = null;
+  try {
+    loginOverlays = await followLogins(launch.loginFolders);
+    const sandbox = loginOverlays === null ? launch.sandbox : { ...launch.sandbox, caches: loginOverlays.caches };
+    return await monitor({ ...launch, sandbox }, payload, io, dependencies, refreshLock);
+  } finally {
+    loginOverlays?.close();
+    refreshLock?.end(false);
+  }
+}
+
+async function monitor(
+  { argv, env, stdin, sandbox, stopSignal, session, journal, logins }: Launch,
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+  refreshLock: RefreshLock | null,
+): Promise<AgentProcessOutcome> {
+  const { task, failures, conversation, dependencies: needed, earlier } = payload;
+  const given = JSON.stringify([task.title, task.text, failures, conversation, needed, earlier]);
+  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices, given });
+  const newJournalReader = journalReader(payload.agent.usage, new Date().toISOString());
+  let journalTokens: number | null = null;
+  const usage = (): Usage => {
+    const printed = reader.usage();
+    if (journalTokens === null) return printed;
+    // Both stdout and the session log have a count. The log's count normally wins, because Codex prints a total that includes
+    // earlier attempts of a resumed session.
+    return {
+      ...printed,
+      tokens: outputTraits(payload.agent.usage).journalOmitsCalls ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
+    };
+  };
+  const detector = dependencies.loop();
+  const attemptMeter = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);
+  const stop = new AbortController();
+  let looped = false;
+  let over: work.Over | null = null;
+  let graceTimer: NodeJS.Timeout | undefined;
+  let loopCheckBudget = LOOP_CHECK_BURST;
+  let lastRefillAt = performance.now();
+  let tokensAtLimit = Infinity; // the token count at which a limit was first exceeded
+  const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
+  // Reports the usage so far, and stops the agent if it is over a limit.
+  const checkUsage = (): void => {
+    if (payload.agent.usage === 'none') return;
+    const used = usage();
+    // The model is answering, so the login works. Release the lock, so that other agents stop waiting for a refresh.
+    if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
+    const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
+    reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
+    if (attemptMeter === undefined) return;
+    over ??= attemptMeter.at(used);
+    if (over === null) return;
+    // The agent is over a limit. Give it a grace period for its final output, but stop it at once if it keeps using tokens and
+    // has not reported that it is finished (`saidDone`).
+    graceTimer ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
+    if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
+    tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);
+  };
+  const lines = lineSplitter((line) => {
+    reader.feed(line);
+    checkUsage();
+    const now = performance.now();
+    loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS);
+    lastRefillAt = now;
+    if (looped || over !== null || loopCheckBudget < 1) return;
+    loopCheckBudget -= 1;
+    // The tool call or other action in this line, in a form in which repeats compare equal.
+    const action = reader.trajectory(line);
+    if (action !== null && detector.feed(action)) {
+      looped = true;
+      stop.abort();
+    }
+  });
+  const timeoutMs = Math.min(payload.agent.timeout, attemptMeter?.time?.leftMs ?? Infinity);
+  const ended = new AbortController();
+  const journalPolling =
+    journal === null || newJournalReader === null
+      ? null
+      : followJournal({
+          ...journal,
+          session: () => reader.usage().session,
+          reader: newJournalReader,
+          onTokens: (tokens) => {
+            journalTokens = tokens;
+            checkUsage();
+          },
+          ended: ended.signal,
+        }).catch(() => {}); // on failure, fall back to the token counts from stdout
+  const running = io.exec(argv, {
+    cwd: enterDirectory(payload),
+    env,
+    timeoutMs,
+    keepBytes: KEEP_BYTES,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+    ...(attemptMeter === undefined ? {} : { accounts: attemptMeter.accounts }),
+    sandbox,
+    ...(stopSignal === undefined ? {} : { stopSignal }),
+    // Makes a kill wait briefly for a login refresh in progress. `turn` is the path of the lock.
+    ...(refreshLock === null ? {} : { refresh: { turn: refreshLock.path, files: logins } }),
+    ...(stdin === undefined ? {} : { stdin }),
+    signal: AbortSignal.any([deferAbortUntilRefreshed(io.signal, refreshLock), stop.signal]),
+    onStdout: (chunk) => lines.push(chunk),
+  });
+  let isInterrupted = true;
+  let result: ExecResult;
+  try {
+    result = await running;
+    isInterrupted = io.signal.aborted || result.ended === 'cancelled';
+  } finally {
+    ended.abort();
+    lines.end();
+    await journalPolling;
+    clearTimeout(graceTimer);
+    attemptMeter?.end();
+    await reports.close(isInterrupted);
+  }
+  if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
+  // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
+  const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
+  return { result, usage: usage(), decisions: reader.decisions, looped, over: over ?? result.over ?? timeViolation ?? null };
+}

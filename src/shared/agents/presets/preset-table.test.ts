@@ -1,0 +1,25 @@
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { credentialPaths } from '../../workspace/environment/credentials.ts';
+import { outputTraits } from '../output-formats.ts';
+import { resolveStatePath } from '../state-folders.ts';
+import { PRESETS } from './preset-table.ts';
+
+test.for(PRESETS)('$name has an output format of its own, and a reader if it has a journal', ({ usage, output, journal }) => {
+  expect(outputTraits(usage)).toBe(output);
+  expect(output.journalReader === null).toBe(journal === undefined);
+});
+
+const loginFolders = PRESETS.flatMap(({ state }) => state).filter(({ login }) => login !== undefined);
+
+test.for(loginFolders)('the login in $paths is among the credentials that the sandbox hides', (folder, { onTestFinished }) => {
+  const env = { HOME: realpathSync(mkdtempSync(join(tmpdir(), 'skein-preset-'))) };
+  onTestFinished(() => rmSync(env.HOME, { recursive: true }));
+  const directory = resolveStatePath(folder, env);
+  const login = join(directory, folder.login);
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(login, '');
+  expect(credentialPaths(env, null).some((path) => `${login}/`.startsWith(`${path}/`))).toBe(true);
+});

@@ -1,0 +1,24 @@
+/**
+ * Deletes a run's branch and refs from the user's repository, including the ref that claims its number. Git's own gc later
+ * removes the objects.
+ */
+import { ActivityError } from '../../../runtime/embedded/activity.ts';
+import { git, type GitIo, repositoryAt } from './git.ts';
+import { baseRef, runBranchRef } from './names.ts';
+import { workingTreesOnBranch, deleteRefs } from './refs.ts';
+
+/** Rejects with `ActivityError` when the branch is checked out somewhere. */
+export async function removeRun(io: GitIo, top: string, run: string): Promise<void> {
+  const repository = await repositoryAt(io, top);
+  const branch = runBranchRef(run);
+  const elsewhere = await workingTreesOnBranch(io, repository, branch);
+  if (elsewhere.length > 0) {
+    throw new ActivityError(`${branch} is checked out in ${elsewhere.join(', ')}: switch to another branch there first`, {
+      retryable: false,
+    });
+  }
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const listed = await git(io, ['for-each-ref', '--format=%(refname)', branch, `refs/skein/${run}/`, baseRef(run)], inside);
+  const refs = listed.out.split('\n').filter((ref) => ref !== '');
+  if (refs.length > 0) await deleteRefs(io, repository, refs);
+}
