@@ -55,3 +55,11 @@ export {
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
 export type { TOOL_TYPE, describeToolCall, toolArguments, ExactField } from './data-summary.ts';
+export type {
+  Attributes,
+  MessageMetadata,
+  METADATA_FIELDS,
+  METADATA_NAMES,
+  MetadataName,
+  pickMetadata,
+} from './message-metadata.ts';

@@ -4,6 +4,7 @@
  * on all three.
  */
 import type { Json } from '../../core/kernel/index.ts';
+import type { MessageMetadata } from '../../core/structures/message-metadata.ts';
 import type { ApprovalRequest } from './approval-store.ts';
 import type { ApprovalDecision, Attributes, MessageWait, StoredError } from './core/index.ts';
 import type { ThreadQuery, ThreadSlice } from './thread-queries.ts';
@@ -11,7 +12,7 @@ import type { ThreadQuery, ThreadSlice } from './thread-queries.ts';
 export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
 
 /** The state of one message at one agent, called a part of the message. It can be serialized as JSON. */
-export interface MessagePart {
+export interface MessagePart extends MessageMetadata {
   readonly id: string;
   readonly agent: string;
   /** Null for a finished message of which only the result is kept. */
@@ -30,7 +31,6 @@ export interface MessagePart {
   readonly user?: string | undefined;
   /** The checksum of the message's data. */
   readonly checksum?: string | undefined;
-  readonly attributes?: Attributes | undefined;
   readonly status?: Json | undefined;
   /** The number of chunk batches in the stream that the handler writes. */
   readonly batches?: number | undefined;

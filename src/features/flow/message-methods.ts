@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, InvalidOptionError, is, isId, type Json, SkeinError } from '../../core/kernel/index.ts';
+import { type MessageMetadata, pickMetadata } from '../../core/structures/message-metadata.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { changeAttributes, someAttributes } from './attributes.ts';
 import { parseCallbackToken } from './callbacks.ts';
@@ -24,7 +25,7 @@ const FIND_SCAN_MAX = 2_000;
 const COMMENT_CHARS_MAX = 2_000;
 
 /** What `describe` and `find` return. It covers the agents that received the message, not the messages that those emitted. */
-export interface MessageInfo {
+export interface MessageInfo extends MessageMetadata {
   /** Its own id, as `send` returned it. */
   readonly id: string;
   /** The id that its sender chose, if any. */
@@ -196,6 +197,8 @@ function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
     type: first((part) => part.type) ?? null,
     state: PHASES.find((phase) => parts.some(({ state }) => state === phase))!,
     status: first((part) => part.status) ?? null,
+    ...first(pickMetadata),
+    // Each handler can change the attributes of its own part.
     attributes: Object.fromEntries(parts.toReversed().flatMap(({ attributes = {} }) => Object.entries(attributes))),
     waitsFor: parts.flatMap(({ waitsFor }) => waitsFor),
     ...(error === undefined ? {} : { error }),

@@ -5,6 +5,7 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
+import { pickMetadata } from '../../core/structures/message-metadata.ts';
 import {
   ATTRIBUTE_TABLE,
   attributePrefix,
@@ -34,7 +35,14 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   const add = (agent: string, fields: Omit<MessagePart, 'id' | 'agent'>, view: Partial<EndedView> = {}): void => {
     const { name, checksum, attributes, batches } = view;
     const status = views.get(agent + STATUS_SUFFIX) as string | undefined;
-    const viewFields = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
+    const viewFields = {
+      name,
+      checksum,
+      ...pickMetadata(view),
+      attributes: { ...attributes },
+      batches,
+      status: JSON.parse(status ?? 'null') as Json,
+    };
     parts.set(agent, { id, agent, ...fields, ...viewFields });
   };
   const endedFields = ({

@@ -9,6 +9,7 @@ import {
   InvalidOptionError,
   is,
   type OptionRule,
+  type OptionRules,
   sha256Hex,
   SkeinError,
 } from '../../core/kernel/index.ts';
@@ -16,6 +17,7 @@ import { activeTrace } from '../../platform/tracing/spans.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 import { NAME_UNITS_MAX } from '../../core/protocol/limits.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
+import { type MessageMetadata, pickMetadata } from '../../core/structures/message-metadata.ts';
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
 import { type InputOptions, encodeInputOptions, type Origin } from './core/input-options.ts';
 
@@ -24,7 +26,7 @@ const PRIORITY_MAX = 1_000_000;
 const DELAY_MS_MAX = 1e13; // three centuries
 
 /** When and how urgently a message is handled, and what it can be found by. */
-export interface DeliveryOptions {
+export interface DeliveryOptions extends Omit<MessageMetadata, 'attributes'> {
   /**
    * Values by which `find` selects the message, such as `{ customer: 'acme' }`. Together with the id, they may have about 950
    * characters as JSON. Default: none.
@@ -90,7 +92,7 @@ export const aMessageId: OptionRule = is.rule(
   (value) => typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed(),
 );
 
-const START_RULES = {
+const START_RULES: OptionRules<DeliveryOptions> = {
   attributes: someAttributes,
   delayMs: is.number(0, DELAY_MS_MAX),
   at: is.rule('a valid Date, or milliseconds since the epoch', (value) => {
@@ -120,6 +122,15 @@ const RULES = {
   workId: is.matching(/^[\da-f]{32}$/, 'a work id'),
   onConflict: is.oneOf('throw', 'first'),
 };
+
+export const DELIVERY_NAMES = Object.keys(START_RULES) as readonly (keyof DeliveryOptions)[];
+
+/** The delivery options among the fields of a request from another process. `send` and `start` validate them. */
+export function pickDeliveryOptions(request: DeliveryOptions): DeliveryOptions {
+  const options: Record<string, unknown> = {};
+  for (const name of DELIVERY_NAMES) options[name] = request[name];
+  return options;
+}
 
 export interface AcceptedSendOptions {
   readonly key: string | undefined;
@@ -161,20 +172,21 @@ export function deriveMessageId(name: string, partition = 0, user?: string): Id 
   return (sha256Hex(`${scope}message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }
 
-function inputOptions(
-  owner: string,
-  { id, attributes, delayMs, at, priority, user, origin }: SendOptions,
-): InputOptions | undefined {
+function inputOptions(owner: string, given: SendOptions): InputOptions | undefined {
+  const { id, attributes, delayMs, at, priority, user, origin } = given;
   if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   const fields = Object.entries({
     name: id,
+    ...pickMetadata(given),
     attributes: attributes && changeAttributes(owner, {}, attributes),
     delayMs: delayMs && Math.ceil(delayMs),
     at: at === undefined ? at : Math.ceil(Number(at)),
     priority: priority === 0 ? undefined : priority,
     user,
     origin,
-  }).filter(([, value]) => value !== undefined);
+  } satisfies Record<Exclude<keyof DeliveryOptions, keyof MessageMetadata>, unknown> & Record<string, unknown>).filter(
+    ([, value]) => value !== undefined,
+  );
   if (fields.length === 0) return undefined;
   return checkOptionsSize(owner, Object.fromEntries(fields));
 }

@@ -5,7 +5,7 @@ import type { FleetConnection } from '../../features/fleet/client/connection.ts'
 import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/client/results.ts';
 import type { FleetRequest, FleetSummary } from '../../features/fleet/client/wire.ts';
-import type { Receipt, SendOptions } from '../../features/flow/index.ts';
+import type { DeliveryOptions, Receipt, SendOptions } from '../../features/flow/index.ts';
 import type { MessageAccess } from '../../features/flow/message-access.ts';
 import { type DescribesForUser, type MessageMethods, messageMethods } from '../../features/flow/message-methods.ts';
 import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
@@ -91,7 +91,7 @@ export async function resolveContractType(
 }
 
 /** A message to send to a fleet, with its options. */
-export interface MessageToSend extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user' | 'isUserFixed'> {
+export interface MessageToSend extends DeliveryOptions, Pick<SendOptions, 'id' | 'user' | 'isUserFixed'> {
   /** When to deliver it, in milliseconds since the epoch. */
   readonly at?: number | undefined;
   readonly contract: string;

@@ -3,12 +3,13 @@
  * viewer role must not see their values.
  */
 import { isPlainObject, type Json } from '../../core/kernel/index.ts';
+import { METADATA_NAMES } from '../../core/structures/message-metadata.ts';
 import { withoutEncrypted } from '../../features/fleet/inspect/values.ts';
 import type { ApiContext } from './context.ts';
 import type { Person } from './person.ts';
 
 /** The names of the response properties that hold data from a fleet's messages, and so may contain encrypted fields. */
-const PAYLOADS = new Set(['data', 'result', 'status', 'attributes']);
+const PAYLOADS = new Set(['data', 'result', 'status', ...METADATA_NAMES]);
 
 export type Mask = (response: unknown) => Promise<unknown>;
 

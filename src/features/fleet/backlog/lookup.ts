@@ -5,6 +5,7 @@
  * `Intake` moves messages from the backlog into the fleet. Its `waitUntilTaken` resolves with null once the fleet has accepted a
  * message, or with the message's row if the fleet rejected it.
  */
+import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { ambiguousId } from '../../flow/chosen-ids.ts';
 import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
@@ -103,7 +104,8 @@ export function includingBacklog(
  * (`plan.takes`). `isOffered` is true if the agent also returns a result for that contract.
  */
 async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
-  const { id, type, attributes, user } = await row.message();
+  const message = await row.message();
+  const { id, type, user } = message;
   const includesType = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
     contracts.some((one) => one.type === type || one.name === type);
   const common = {
@@ -111,7 +113,7 @@ async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition)
     name: id,
     user,
     type,
-    attributes: attributes as MessagePart['attributes'],
+    ...pickMetadata(message as MessageMetadata),
     waitsFor: [],
     partition: BACKLOG_PARTITION,
     ...(row.state === 'pending'

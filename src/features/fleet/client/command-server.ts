@@ -8,6 +8,7 @@ import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
 import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
+import { pickDeliveryOptions } from '../../flow/send-options.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
@@ -210,21 +211,7 @@ export class CommandServer {
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
-    const {
-      type,
-      data,
-      key,
-      id,
-      attributes,
-      delayMs,
-      at,
-      priority,
-      person,
-      user,
-      isUserFixed,
-      traceparent = '',
-      tracestate,
-    } = request;
+    const { type, data, key, id, person, user, isUserFixed, traceparent = '', tracestate } = request;
     const { name, inputs, offers, agents } = this.#definition;
     const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
     const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
@@ -239,10 +226,7 @@ export class CommandServer {
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = {
       id,
-      attributes,
-      delayMs,
-      at,
-      priority,
+      ...pickDeliveryOptions(request),
       traceparent,
       tracestate,
       person,

@@ -5,6 +5,7 @@
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
+import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';
@@ -21,7 +22,7 @@ export interface OpenItem {
 }
 
 /** What identifies a message, and what its handler has published. Encrypted fields are masked. */
-export interface MessageLabels {
+export interface MessageLabels extends MessageMetadata {
   readonly key: string | null;
   readonly user: string | null;
   readonly attributes: Readonly<Record<string, string | number | boolean>>;
@@ -171,6 +172,7 @@ function messageLabels(facts: Facts, id: string, { encrypted = [], users = {} }:
   return {
     key: orderingKey === undefined ? null : mask(toText(JSON.parse(orderingKey) as Json)),
     user: user === undefined ? null : Object.values(users).some((field) => encrypted.includes(field)) ? '[encrypted]' : user,
+    ...pickMetadata(view),
     attributes: withoutEncrypted(view?.attributes ?? {}, encrypted) as MessageLabels['attributes'],
     status: withoutEncrypted(JSON.parse(status) as Json, encrypted),
   };

@@ -1,10 +1,10 @@
 /**
- * The options that a sender can set for one message, as the flow actor receives them: a chosen id, attributes, a start time and a
+ * The options that a sender can set for one message, as the flow actor receives them: a chosen id, metadata, a start time and a
  * priority.
  */
+import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
 
-/** Values by which `find` selects messages. */
-export type Attributes = Readonly<Record<string, string | number | boolean>>;
+export type { Attributes } from '../../../core/structures/message-metadata.ts';
 
 /**
  * The record of a source that an input was made from. `log` names the source and its partition, `epoch` counts the times that the
@@ -12,10 +12,9 @@ export type Attributes = Readonly<Record<string, string | number | boolean>>;
  */
 export type Origin = readonly [log: string, epoch: number, position: number, offset: number];
 
-export interface InputOptions {
+export interface InputOptions extends MessageMetadata {
   /** The id that the sender chose. The message's own id is derived from it. */
   readonly name?: string;
-  readonly attributes?: Attributes;
   readonly delayMs?: number;
   /** When the message joins its queue, in milliseconds since the epoch. */
   readonly at?: number;

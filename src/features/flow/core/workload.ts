@@ -1,25 +1,24 @@
 /**
- * Moves the items of a flow actor through their life cycle: routing, queueing, suspension, calls and completion. An item is one
+ * Moves the items of a flow actor through their life cycle: queueing, suspension and completion. An item is one
  * message at one agent. `runs.ts` handles the runs of its handler. `cancellation.ts` and `recovery.ts` handle items that end
- * without a result.
+ * without a result. `routing.ts` decides where a message goes, and `call-dispatcher.ts` carries out calls.
  *
  *   queued ─▶ running ─▶ done, dead letter or cancelled
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  *
  * - `lines` are the agents' queues. An item's lane is its ordering key. `takes` and `says` are input and output contracts.
- * - A callee is an item that another item's handler has called, and `at` is the position of that call in the caller's step log. A
- * callee is `deferred` until the call's concurrency limit lets it join its queue.
- * - The progress of a failed callee is retained, so that it can continue if the caller repeats the call.
  * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
  */
 import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
-import { carryingBlobs, type Contract, type Refusal } from '../../../core/protocol/index.ts';
-import { Approvals, type ApprovalOutcome, isHeld, OUTPUT_AGENT } from './approvals.ts';
+import { carryingBlobs, type Contract } from '../../../core/protocol/index.ts';
+import { pickMetadata } from '../../../core/structures/message-metadata.ts';
+import { Approvals, type ApprovalOutcome } from './approvals.ts';
 import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';
-import { Calls, laneName } from './calls.ts';
+import { CallDispatcher } from './call-dispatcher.ts';
+import { Calls } from './calls.ts';
 import { Cancellation } from './cancellation.ts';
 import { Delays } from './delays.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
@@ -27,47 +26,31 @@ import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import type { InstancePlan, PoolHost } from './instances.ts';
 import { hashLimitKey, INSTANCE_TABLE, KEY_TIMER, KeyLimits, poolGroup } from './key-limits.ts';
-import { destinationPartition, hashToPartition, readLane, placementAgent } from './layout.ts';
+import { hashToPartition } from './layout.ts';
 import { reportDropped } from './leftovers.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import {
-  CALL_AGENT,
-  consumersByAgent,
-  FLOW_ACTOR,
-  type FlowAgent,
-  type FlowPlan,
-  namesUsers,
-  offerersByType,
-  receivedTypes,
-} from './plan.ts';
+import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowAgent, type FlowPlan, namesUsers, offerersByType } from './plan.ts';
 import { ColdRetained } from './cold-retained.ts';
-import { handlerFailure, Recovery } from './recovery.ts';
+import { Recovery } from './recovery.ts';
+import { isQueued, MessageRouter } from './routing.ts';
 import { Series } from './series.ts';
 import { Spending } from './spending.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { Counters } from './status.ts';
-import {
-  type Ending,
-  type Operation,
-  operationIdentity,
-  type RepeatedCall,
-  type StepEntry,
-  type StepRequest,
-  type StoredError,
-} from './steps.ts';
+import { type Ending, type Operation, operationIdentity, type StepEntry, type StepRequest } from './steps.ts';
 import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { linkToUser, linkMessage, traceUser } from './user-index.ts';
 import { pickUser, pickWorkId, withUser } from './users.ts';
 import { addToThread, indexName, setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
-import { hasThreads, inPrivateThread } from './threads.ts';
+import { hasThreads } from './threads.ts';
 
-const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
-const TRACKED_INPUTS_MAX = 4_096; // the number of recent inputs whose loops are counted
+export { inheritedOptions } from './routing.ts';
+
 const NO_OPTIONS: InputOptions = {};
 
 export interface FlowActorOptions extends FlowPlan {
@@ -128,7 +111,8 @@ export class Workload implements Lifecycle {
   readonly offerers: ReturnType<typeof offerersByType>;
   /** Whether any contract has a `user` field. */
   readonly hasUsers: boolean;
-  readonly #receivers = new Map<string, string[]>();
+  readonly #router: MessageRouter;
+  readonly #dispatcher: CallDispatcher;
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
@@ -163,8 +147,8 @@ export class Workload implements Lifecycle {
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
-    for (const agent of agents)
-      for (const type of receivedTypes(agent)) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent.name]);
+    this.#router = new MessageRouter(this, agents);
+    this.#dispatcher = new CallDispatcher(this, this.#router);
     for (const agent of agents)
       if (agent.instances !== undefined)
         this.keyLimits.pools.set(poolGroup(agent.name), agent.instances.createPool(this.#poolHost(agent, agent.instances)));
@@ -253,51 +237,6 @@ export class Workload implements Lifecycle {
     }
   }
 
-  trackInput(correlation: Id, at: Millis): TrackedInput {
-    const known = this.followed.get(correlation);
-    if (known !== undefined) return known;
-    const input = { at, looped: 0, since: 0 };
-    this.followed.set(correlation, input);
-    if (this.followed.size > TRACKED_INPUTS_MAX)
-      for (const [oldest] of this.followed) {
-        this.followed.delete(oldest);
-        break;
-      }
-    return input;
-  }
-
-  /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
-  route(given: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
-    const contract = this.contracts.get(given.type);
-    // A retried dead letter has its user already, and stays in its thread.
-    const isRetry = route.only !== undefined && route.options === undefined;
-    const message = withUser(isRetry ? given : inPrivateThread(given, contract), contract ?? {});
-    linkMessage(given, message, out);
-    const { from, only, resultId, inputKey, options } = route;
-    for (const agent of only === undefined ? (this.#receivers.get(message.type) ?? []) : [only]) {
-      // Skip a duplicate, which can occur for messages that the host does not deduplicate.
-      if (this.items.get(`${agent}/${message.id}`) !== undefined) continue;
-      const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
-      const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
-      if (refusal !== null) this.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
-      else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
-        const { record } = this.accept(agent, message, options, only === undefined, context, out);
-        record.resultId = resultId;
-        if (route.parent !== undefined) record.parent = route.parent;
-      }
-      const item = inputKey === undefined ? undefined : this.items.get(`${agent}/${message.id}`);
-      if (item === undefined) continue;
-      this.items.setInputKey(item, inputKey);
-      if (options?.name === undefined) continue;
-      // Store the chosen id with the data's checksum, which reveals when the id is reused with other data.
-      item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
-      indexName(item, out);
-    }
-    if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
-    if (route.isHeld === true || isHeld(message)) this.enqueueNew(OUTPUT_AGENT, message, context.now, out);
-    else this.publish(message, out);
-  }
-
   /**
    * Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are neither delayed nor debounced.
    */
@@ -309,11 +248,13 @@ export class Workload implements Lifecycle {
     context: Context,
     out: ColdEffects,
   ): Item {
-    const item = this.#add(agent, message, context.now, out);
+    const item = this.addItem(agent, message, context.now, out);
     const { name, attributes, priority } = options ?? NO_OPTIONS;
+    const metadata = pickMetadata(options);
     if (priority !== undefined) item.record.priority = priority;
-    if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
+    if (name !== undefined || metadata !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
+    if (metadata !== undefined) Object.assign(item.record.view!, metadata);
     indexName(item, out);
     if (mayWait && hasThreads(this.queueFor(item).agent)) addToThread(item, this.items, out);
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
@@ -325,7 +266,7 @@ export class Workload implements Lifecycle {
   }
 
   enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item {
-    const item = this.#add(agent, message, now, out);
+    const item = this.addItem(agent, message, now, out);
     if (priority !== undefined) item.record.priority = priority;
     return this.enqueue(item, now);
   }
@@ -388,64 +329,33 @@ export class Workload implements Lifecycle {
     out.read(key, { table: PAYLOAD_TABLE, keys: [key] });
   }
 
-  // ---- other partitions ---------------------------------------------------------------------------------------------
+  // ---- routing and calls --------------------------------------------------------------------------------------------
 
-  /** Sends the message of a stand-in to its partition. If the message is not in memory, this is called again once it is. */
-  delegate(standIn: Item, out: ColdEffects, options: InputOptions | undefined = inheritedOptions(standIn)): void {
-    const { record, message } = standIn;
-    record.unsent = message === null ? true : undefined;
-    this.items.save(standIn);
-    if (message === null) return this.readMessage(standIn, out);
-    const caller = this.items.get(record.caller?.key ?? '');
-    const callers =
-      caller === undefined ? {} : { owner: caller.key, callers: this.calls.callerChain(caller, (one) => this.laneFor(one)) };
-    const fields = {
-      agent: record.agent,
-      isAwaited: true,
-      ...callers,
-      ...(record.parent && { parent: record.parent }),
-      ...this.#trackingFields(message),
-      ...(options && { options }),
-    } as const;
-    this.partition!.forward(record.remote!, message, fields, out);
-    standIn.message = null;
+  route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
+    this.#router.route(message, route, context, out);
   }
 
-  /** Forwards a message to the partition that handles it for this agent. Returns false if that is this partition. */
-  #forward(agent: string, message: FlowMessage, { resultId, parent, options }: Route, now: Millis, out: ColdEffects): boolean {
-    if (this.partition === undefined) return false;
-    const { type, data, id } = message;
-    // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
-    const place = placementAgent(this.lines.get(agent)!.agent, type, data);
-    const to = this.#remotePartition(agent, readLane(this.contracts.get(type)!, data, message.user), id, place);
-    if (to === undefined) return false;
-    if (resultId === undefined)
-      this.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);
-    else {
-      const standIn = this.#add(agent, message, now, out);
-      standIn.record.resultId = resultId;
-      if (parent !== undefined) standIn.record.parent = parent;
-      standIn.record.remote = to;
-      this.delegate(standIn, out, options);
-    }
-    return true;
+  delegate(standIn: Item, out: ColdEffects): void {
+    this.#router.delegate(standIn, out);
   }
 
-  /** The partition that handles a message, or undefined if that is this partition. */
-  #remotePartition(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
-    const { partition } = this;
-    if (partition === undefined) return undefined;
-    const { order } = this.lines.get(agent)!.agent;
-    const to = destinationPartition(partition.layout, { name, order }, orderingKey, id, partition.number);
-    return to === partition.number ? undefined : to;
+  trackInput(correlation: Id, at: Millis): TrackedInput {
+    return this.#router.trackInput(correlation, at);
   }
 
-  #trackingFields({ correlation }: FlowMessage): { readonly followed?: TrackedInput } {
-    const followed = this.followed.get(correlation);
-    return followed === undefined ? {} : { followed: { ...followed } };
+  call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
+    this.#dispatcher.call(caller, request, context, out);
   }
 
-  // ---- waits and calls ----------------------------------------------------------------------------------------------
+  leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
+    return this.#dispatcher.leaveCalls(caller, at, out);
+  }
+
+  findBlocker(caller: Item, callee: Item): string | null {
+    return this.#dispatcher.findBlocker(caller, callee);
+  }
+
+  // ---- waits --------------------------------------------------------------------------------------------------------
 
   suspend(item: Item, wait: 'suspended' | 'approval'): void {
     const queue = this.queueFor(item);
@@ -481,165 +391,8 @@ export class Workload implements Lifecycle {
     else if (!this.recovery.decline(item, outcome, context, out)) this.recovery.failPermanently(item, outcome, context, out);
   }
 
-  /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
-  call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
-    const { now } = context;
-    const { at, kind, name, type = name, concurrency, reserve } = request;
-    const operation = operationIdentity(request);
-    const { correlation } = caller.record;
-    const agent = request.to ?? this.offerers.get(type)![0]!;
-    const list = caller.takeStaged(at);
-    if (!this.offers(agent, type)) {
-      const error = handlerFailure(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
-      // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to the other shards.
-      return this.endOperation(caller, operation, { error: { ...error, fields: { mayReassign: true } } }, out);
-    }
-    const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
-    if (loop !== null) return this.endOperation(caller, operation, { error: handlerFailure(agent, type, loop) }, out);
-    if (list.length === 0) return this.endOperation(caller, operation, {}, out);
-    this.items.append(caller, { is: 'begun', ...operation }, out);
-    // `request.to` is set when the broker (the system agent that picks a shard) passes a request on. The request then keeps its
-    // original sender, so that policies apply to the agent that made it.
-    const { source, time } =
-      request.to === undefined ? { source: this.agentAddress(caller.record.agent), time: now } : caller.message!;
-    const fields = {
-      source,
-      time,
-      correlation,
-      causation: caller.id,
-      approvals: [],
-      ...caller.trace,
-      ...pickUser(caller.record),
-    };
-    for (const [listIndex, staged] of list.entries()) {
-      const { index, data, id, workId } =
-        request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
-      // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
-      const openCallee = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
-      const callee =
-        openCallee ??
-        this.#add(
-          agent,
-          inPrivateThread(
-            { id: id ?? context.nextId(), type, data, ...fields, ...pickWorkId({ workId }) },
-            this.contracts.get(type),
-          ),
-          now,
-          out,
-        );
-      callee.record.caller =
-        kind === 'call'
-          ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
-          : { key: caller.key, at, index };
-      if (openCallee === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
-      const placedWithAgent = placementAgent(this.queueFor(callee).agent, type, data);
-      if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
-      if (openCallee === undefined) callee.record.deferred = true;
-      else this.recovery.adopt(openCallee, context, out);
-      // A callee that cannot start yet keeps its message only on disk.
-      if (openCallee === undefined && listIndex >= concurrency) callee.message = null;
-      this.items.save(callee);
-      this.calls.add(callee);
-    }
-    const count = Math.min(concurrency, list.length);
-    for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
-  }
-
-  /**
-   * Detaches the open callees of the call `at`, or of all calls, and records them in the step log. Returns them so that they can
-   * be cancelled.
-   */
-  leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
-    const callees = this.calls.openCallees(caller.key, at);
-    for (const callee of callees) this.#detachCallee(caller, callee, out);
-    this.calls.detach(caller.key, at);
-    return callees;
-  }
-
   agentAddress(agent: string): string {
     return `${this.options.address}/${FLOW_ACTOR}/${agent}`;
-  }
-
-  /** Queues the next deferred callee. Returns false if that would deadlock, which fails the whole operation. */
-  #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
-    const callee = this.calls.get(caller.key, operation.at)?.nextDeferred();
-    if (callee === undefined) return true;
-    const { record } = callee;
-    const blocker = this.findBlocker(caller, callee);
-    if (blocker !== null) {
-      const { agent, type } = record;
-      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneFor(callee).slice(0, 200)} in order, and ${blocker} waits for this caller; use another key, or emit the message`;
-      this.#failCall(caller, operation, { kind: 'deadlock', message }, context, out);
-      return false;
-    }
-    record.deferred = undefined;
-    record.remote = this.#remotePartition(record.agent, record.orderingKey, callee.id, record.placedWith);
-    const ending = this.recovery.adopt(callee, context, out);
-    if (ending !== undefined) {
-      record.deferred = true; // so that `finish` does not look for it in a queue
-      this.finish(callee, ending, context, out);
-    } else if (record.remote === undefined) this.items.save(this.enqueue(callee, context.now));
-    else this.delegate(callee, out);
-    return true;
-  }
-
-  /**
-   * Detects a deadlock: the callee would queue behind a message that itself waits for the caller. Returns a description of that
-   * message, or null.
-   */
-  findBlocker(caller: Item, callee: Item): string | null {
-    const firstInLane = (item: Item): Item | undefined => this.items.get(this.queueFor(item).first(this.laneFor(item)) ?? '');
-    const first = firstInLane(callee);
-    const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
-    const awaited = (item: Item): Item[] => this.requests.awaitedChildren(item);
-    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind, awaited)) return `its message ${first.id}`;
-    const lane = this.laneFor(callee);
-    if (this.partition === undefined || lane === callee.id) return null;
-    const chain = this.calls.callerChain(caller, (one) => this.laneFor(one));
-    return chain.includes(laneName(callee.record.agent, lane)) ? 'its message with that key' : null;
-  }
-
-  #failCall(caller: Item, operation: Operation, error: StoredError, context: Context, out: ColdEffects): void {
-    this.cancellation.cancel(this.leaveCalls(caller, operation.at, out), context, out);
-    this.endOperation(caller, operation, { error }, out);
-  }
-
-  /**
-   * Passes a callee's result to its caller. An error fails the whole call. Otherwise the next deferred callee starts, or the call
-   * ends if none is left.
-   */
-  #answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
-    const { key, at, index, reserve, name = callee.record.type } = callee.record.caller!;
-    const caller = this.items.get(key)!;
-    const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name };
-    const { open } = this.calls.get(key, at)!;
-    open.delete(callee);
-    if (ending.error !== undefined) this.#detachCallee(caller, callee, out);
-    callee.record.caller = undefined;
-    if (ending.error !== undefined) return this.#failCall(caller, operation, ending.error, context, out);
-    if (index !== undefined) this.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
-    if (open.size > 0) return void this.#startCall(caller, operation, context, out);
-    this.calls.detach(key, at);
-    if (reserve !== undefined) this.onReservedCallEnded(caller, at, out);
-    this.endOperation(caller, operation, index === undefined ? ending : {}, out);
-  }
-
-  /**
-   * Detaches a callee from its caller. Unless the callee is still deferred, both remember each other, so that a repeated call can
-   * continue it. The callee gets an `owner`. The caller gets a `left` entry in its step log, and `leftIn` lists the other
-   * partitions that have such callees.
-   */
-  #detachCallee(caller: Item, callee: Item, out: Effects): void {
-    const { record, id } = callee;
-    const { at, index = 0, reserve } = record.caller!;
-    if (reserve !== undefined) this.onReservedCallEnded(caller, at, out);
-    record.caller = undefined;
-    if (record.deferred === true) return;
-    const { leftIn = [] } = caller.record;
-    record.owner = caller.key;
-    caller.record.leftIn = record.remote === undefined || leftIn.includes(record.remote) ? leftIn : [...leftIn, record.remote];
-    this.items.save(callee);
-    this.items.append(caller, { is: 'left', at, index, id }, out);
   }
 
   /**
@@ -708,12 +461,12 @@ export class Workload implements Lifecycle {
     const { record } = item;
     const { resultId, agent, type, parent, origin } = record;
     if (record.view !== undefined) storeEndedView(item, ending, this.offers(agent, type), out);
-    if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
+    if (record.caller !== undefined) this.#dispatcher.answerCaller(item, ending, context, out);
     if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
     record.origin = undefined;
     if (resultId === undefined) return;
     record.resultId = undefined;
-    const receivers = this.#receivers.get(type) ?? [];
+    const receivers = this.#router.receivers.get(type) ?? [];
     const isOnly = receivers.length === 1;
     const isLast = isOnly || receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
@@ -729,7 +482,8 @@ export class Workload implements Lifecycle {
     if (parent !== undefined && isOffered) this.requests.childEnded(item, ending, origin === undefined, out);
   }
 
-  #add(agent: string, given: FlowMessage, now: Millis, out: Effects): Item {
+  /** Stores a new item without queueing it. */
+  addItem(agent: string, given: FlowMessage, now: Millis, out: Effects): Item {
     const contract = this.contracts.get(given.type)!;
     const message = withUser(given, contract);
     const item = this.items.add(agent, message, contract, now, out);
@@ -755,20 +509,4 @@ export class Workload implements Lifecycle {
     record.wait = undefined;
     this.items.save(item);
   }
-
-  #countLoop(correlation: Id, type: string, agent: string, now: Millis): Refusal | null {
-    if ((this.trackInput(correlation, now).looped += 1) <= LOOPED_MAX) return null;
-    const detail = `one input caused more than ${LOOPED_MAX} messages in a cycle, most recently ${type} for ${agent}: check the agents for a loop`;
-    return { reason: 'over-budget', detail };
-  }
-}
-
-/** Whether the item is in its agent's queue. */
-function isQueued({ record }: Item): boolean {
-  return record.deferred === undefined && record.remote === undefined && record.delayed === undefined;
-}
-
-/** The options that the item's emitted messages and calls inherit. */
-export function inheritedOptions({ record: { priority } }: Item): InputOptions | undefined {
-  return priority === undefined ? undefined : { priority };
 }

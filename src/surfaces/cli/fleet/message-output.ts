@@ -1,5 +1,6 @@
 /** Prints one message of a running fleet: its present state, or its stream as it is written. */
 import { userKey } from '../../../core/protocol/user-key.ts';
+import { pickMetadata } from '../../../core/structures/message-metadata.ts';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
 import { type DescribesForUser, type MessageMethods, messageMethods } from '../../../features/flow/message-methods.ts';
@@ -25,6 +26,7 @@ export async function addressedId(connection: FleetConnection, id: string, flags
 
 export async function printMessage(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<ExitCode> {
   const info = await remoteMessageMethods(connection).describe(id);
+  const { attributes, ...metadata } = pickMetadata(info)!;
   const rows: (readonly [label: string, text: string | null | undefined])[] = [
     ['id', info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`],
     ['user', info.user],
@@ -32,7 +34,8 @@ export async function printMessage(connection: FleetConnection, id: string, surf
     ['state', info.state],
     ['error', info.error],
     ['status', info.status === null ? null : JSON.stringify(info.status)],
-    ...Object.entries(info.attributes).map(([name, value]) => ['attribute', `${name}=${JSON.stringify(value)}`] as const),
+    ...Object.entries<string | undefined>(metadata),
+    ...Object.entries(attributes).map(([name, value]) => ['attribute', `${name}=${JSON.stringify(value)}`] as const),
     ...info.waitsFor.map(({ kind, name, until }) => {
       const deadline = until === null ? '' : ` until ${new Date(until).toJSON() ?? until}`;
       return ['waits for', `${kind} ${name}`.trim() + deadline] as const;

@@ -1,6 +1,6 @@
 /** Reads the flags of `skein send` that are options of the message. */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { acceptSendOptions, type SendOptions } from '../../../features/flow/send-options.ts';
+import { acceptSendOptions, type DeliveryOptions, type SendOptions } from '../../../features/flow/send-options.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Pair } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -14,7 +14,7 @@ export function sendOptions(flags: Parsed): SendOptions {
     delayMs: flags.number('delay') ?? undefined,
     at: flags.number('at') ?? undefined,
     priority: flags.number('priority') ?? undefined,
-  };
+  } satisfies Record<keyof DeliveryOptions | 'id' | 'key', unknown>;
   try {
     acceptSendOptions(options, false);
   } catch (error) {

@@ -3,6 +3,7 @@
  * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
  * and converts the value, and `showsRange` adds the allowed range to the help.
  */
+import type { MetadataName } from '../../../core/structures/message-metadata.ts';
 import {
   ADDRESS,
   ATTRIBUTE,
@@ -199,7 +200,7 @@ export const FLEET: Commands = {
       wait: { type: 'boolean', help: 'Wait for the result; exit with 1 if the message fails' },
       stream: { type: 'boolean', help: 'Print its chunks live (NDJSON when piped); exit with 1 if the message fails' },
       ...RUNNING_FLEET,
-    },
+    } satisfies Commands[string]['flags'] & Record<Exclude<MetadataName, 'attributes'>, unknown>,
     commonFlags: ['wait', 'stream', 'user', 'key', 'id', 'delay', 'at', 'fleet'],
     examples: [
       [`skein send greet '{"name":"Ada"}' --wait`, 'Send a message and print its result'],

@@ -5,6 +5,7 @@
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { Page } from '../pagination.ts';
+import { RESPONSE_METADATA } from './metadata-schemas.ts';
 
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 const [Text, Count] = [Type.String(), Type.Number()];
@@ -266,7 +267,7 @@ export const MessageTimeline = Type.Object(
     state: MessageState,
     key: Type.Union([Text, Type.Null()], { description: 'Its ordering key' }),
     user: MaybeText,
-    attributes: Type.Object({}, { additionalProperties: Type.Union([Text, Count, Type.Boolean()]) }),
+    ...RESPONSE_METADATA,
     status: Type.Unknown({ description: 'The last value of `ctx.setStatus`, or null' }),
     cost: Cost,
     waits: Type.Array(Wait),

@@ -13,6 +13,7 @@ import type { ServerEvent } from '../events.ts';
 import { accessTo, FleetParams, fleetMessageMethods, MessageParams, requestUser, USER } from '../fleet-requests.ts';
 import { PAGE, Page } from '../pagination.ts';
 import { type Route, route, streamRoute } from '../route.ts';
+import { RESPONSE_METADATA } from './metadata-schemas.ts';
 
 const Phase = Type.Enum(['delayed', 'queued', 'running', 'waiting', 'completed', 'failed', 'cancelled']);
 const Message = Type.Object({
@@ -22,7 +23,7 @@ const Message = Type.Object({
   type: Type.Union([Type.String(), Type.Null()]),
   state: Phase,
   status: Type.Unknown({ description: 'The last value of `ctx.setStatus`, or null' }),
-  attributes: Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean()]) }),
+  ...RESPONSE_METADATA,
   waitsFor: Type.Array(
     Type.Object({ kind: Type.String(), name: Type.String(), until: Type.Union([Type.Number(), Type.Null()]) }),
   ),

@@ -4,7 +4,7 @@ import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/catalog/contract-list.ts';
 import { decodeError, type SignalState } from '../../../features/fleet/client/wire.ts';
-import type { Attributes } from '../../../features/flow/index.ts';
+import type { Attributes, DeliveryOptions } from '../../../features/flow/index.ts';
 import { findOwnMessage, requireOwnMessage } from '../../../features/flow/user-view.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -26,6 +26,7 @@ import {
 } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
+import { METADATA } from './metadata-schemas.ts';
 
 const id = Type.String({ description: "The message's own id after a send, and otherwise the id in the path" });
 /** The request body for sending a message. */
@@ -40,6 +41,8 @@ const SendBody = Type.Object(
         description: 'The idempotency key if neither the request nor the contract has one. For retries',
       }),
     ),
+    ...METADATA,
+    // A sender may also pass null for an attribute.
     attributes: Type.Optional(
       Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean(), Type.Null()]) }),
     ),
@@ -50,7 +53,7 @@ const SendBody = Type.Object(
       }),
     ),
     priority: Type.Optional(Type.Integer({ description: 'Queued messages with a higher one start first' })),
-  },
+  } satisfies Record<keyof DeliveryOptions, unknown> & Record<string, unknown>,
   { additionalProperties: false },
 );
 const Wait = Type.Object({

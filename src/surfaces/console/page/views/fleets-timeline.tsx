@@ -3,6 +3,7 @@
  * input caused. `correlation` is the id of that input. The query parameter `event` selects the event that the side panel shows.
  */
 import { agentName, approvalReason } from '../../../../core/structures/plain-names.ts';
+import { METADATA_FIELDS, METADATA_NAMES } from '../../../../core/structures/message-metadata.ts';
 import {
   Action,
   Badge,
@@ -98,10 +99,8 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
   );
 }
 
-function renderSummary(
-  fleet: string,
-  { key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History,
-): View {
+function renderSummary(fleet: string, history: History): View {
+  const { key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items } = history;
   const text = (value: unknown): Content =>
     value !== null && <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />;
   const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
@@ -110,11 +109,15 @@ function renderSummary(
       <span class="dim">{escapeInvisible(name)}</span> {text(value)}
     </span>
   ));
+  const metadata = METADATA_NAMES.map((name): [string, Content] => [
+    METADATA_FIELDS[name].label,
+    name === 'attributes' ? tags.length > 0 && tags : text(history[name] ?? null),
+  ]);
   const fields: Record<string, Content> = {
     Key: text(key),
     User: user !== null && <a href={userLink(fleet, user)}>{escapeInvisible(user)}</a>,
     Status: text(status),
-    Attributes: tags.length > 0 && tags,
+    ...Object.fromEntries(metadata),
     Received: items[0]?.id === correlation && <Time at={items[0].at} />,
     Cost: cost.usd + cost.tokens > 0 && formatCost(cost),
     Input: mono(correlation),
