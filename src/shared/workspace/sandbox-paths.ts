@@ -1,5 +1,5 @@
 /** Computes which paths a sandboxed program can read: the repository, the user's tools and Skein itself, with secrets hidden. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -44,11 +44,9 @@ export function withSandboxPaths(
 }
 
 /** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
-export const OWN_CODE_PATHS: readonly string[] = skeinCodePaths(dirname(fileURLToPath(import.meta.url)));
+export const OWN_CODE_PATHS: readonly string[] = skeinCodePaths(join(dirname(fileURLToPath(import.meta.url)), '../../..'));
 
-function skeinCodePaths(from: string): readonly string[] {
-  let top = from;
-  while (!existsSync(join(top, 'package.json')) && dirname(top) !== top) top = dirname(top);
+function skeinCodePaths(top: string): readonly string[] {
   return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
 }
 
