@@ -84,7 +84,9 @@ export type {
   GatherResult,
   GatherSource,
   GatherTarget,
-  HedgeOptions, GatherTargets} from './gather-types.ts';
+  HedgeOptions,
+  GatherTargets,
+} from './gather-types.ts';
 export { compareRelease } from './release.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
 export type { followProxyVariables } from './proxy.ts';

@@ -151,6 +151,8 @@ export {
   toSendOptions,
   calledId,
   warnOfConflict,
+  type pickDeliveryOptions,
+  type DELIVERY_NAMES,
 } from './send-options.ts';
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
 export { readState } from './state-text.ts';

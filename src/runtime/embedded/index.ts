@@ -161,7 +161,15 @@ export { deadLetterEntries } from './store/ledger-page.ts';
 export { asBuffer, StreamKey } from './crypto/stream-key.ts';
 export { readKeys, readPublicKeyFile, signerBeside } from './store/host-key.ts';
 export type { WitnessReading } from './store/witness.ts';
-export { type JournalTexts, type LedgerEnd, Packet, unpack, ledgerWriter, unpackWrites, type LARGE_VALUE_BYTES} from './store/packing.ts';
+export {
+  type JournalTexts,
+  type LedgerEnd,
+  Packet,
+  unpack,
+  ledgerWriter,
+  unpackWrites,
+  type LARGE_VALUE_BYTES,
+} from './store/packing.ts';
 export { addEntryKeys, addInputKeys, hashIndexKey } from './store/history-index.ts';
 export { WINDOW_BYTES_MAX } from './store/history-keeper.ts';
 export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.ts';

@@ -5,6 +5,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import { keepAwaited } from '../../flow/inference.ts';
 import type { AgentContext } from '../../flow/index.ts';
+import { DELIVERY_NAMES } from '../../flow/send-options.ts';
 import { requireContract } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';
@@ -45,7 +46,7 @@ export function requestTable(
     signal: (line) => keepAwaited(ctx.waitForSignal(line['name'] as string, pickFields(line, 'timeoutMs'))),
     call: (line) => ctx.call(callee(line), line['data']),
     'call-all': (line) => ctx.callAll(callee(line), line['data'] as unknown[], pickFields(line, 'concurrency')),
-    start: (line) => ctx.start(callee(line), line['data'], pickFields(line, 'delayMs', 'at', 'priority', 'attributes')),
+    start: (line) => ctx.start(callee(line), line['data'], pickFields(line, ...DELIVERY_NAMES)),
     callback: (line) => callbacks.create(line),
     'callback-result': (line) => callbacks.result(line),
     authorize: (line) => ctx.authorize(line['tool'] as string, line['input'], pickFields(line, 'approval')),

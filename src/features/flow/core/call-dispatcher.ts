@@ -6,7 +6,7 @@
  * callee is `deferred` until the call's concurrency limit lets it join its queue.
  * - The progress of a failed callee is retained, so that it can continue if the caller repeats the call.
  */
-import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
 import type { Item } from './items.ts';
 import { placementAgent } from './layout.ts';
@@ -24,6 +24,7 @@ import {
 import { pickUser, pickWorkId } from './users.ts';
 import { inPrivateThread } from './threads.ts';
 import { isQueued, type MessageRouter, type RoutingHost } from './routing.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 /** What the dispatcher uses of `Workload`. */
 export interface CallHost extends RoutingHost {

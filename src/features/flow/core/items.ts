@@ -8,6 +8,7 @@
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import { NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
+import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { readLane } from './layout.ts';
@@ -44,7 +45,7 @@ export interface Crashes {
 }
 
 /** What callers can see of a message while it runs. See `views.ts`. */
-export interface View {
+export interface View extends MessageMetadata {
   /** When the message was sent. */
   readonly time: Millis;
   /** Set if the view is kept for as long as its thread. */

@@ -3,7 +3,7 @@
  * messages that keep going around a cycle of agents. A stand-in is a local item that waits for an item in another partition.
  */
 import type { Id, Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import { isHeld, OUTPUT_AGENT } from './approvals.ts';
 import type { InputOptions } from './input-options.ts';
@@ -18,6 +18,7 @@ import { linkMessage } from './user-index.ts';
 import { withUser } from './users.ts';
 import { indexName } from './views.ts';
 import { inPrivateThread } from './threads.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
 const TRACKED_INPUTS_MAX = 4_096; // the number of recent inputs whose loops are counted

@@ -11,7 +11,7 @@
  * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
  */
 import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
 import { carryingBlobs, type Contract } from '../../../core/protocol/index.ts';
 import { pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { Approvals, type ApprovalOutcome } from './approvals.ts';
@@ -48,6 +48,7 @@ import { pickUser, pickWorkId, withUser } from './users.ts';
 import { addToThread, indexName, setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 import { hasThreads } from './threads.ts';
+import type { ColdEffects, Effects } from './tables.ts';
 
 export { inheritedOptions } from './routing.ts';
 
