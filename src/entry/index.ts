@@ -64,7 +64,7 @@ export type {
 } from '../platform/agent-ownership.ts';
 export type { Actor, ActorInput, Context, Effects, Draft } from '../core/ports/index.ts';
 export type { Envelope } from '../core/protocol/index.ts';
-export type { StoredRecord, Activity, Outcome as ActivityOutcome } from '../core/ports/index.ts';
+export type { StoredRecord, Activity, ActivityOutcome } from '../core/ports/index.ts';
 export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from '../core/ports/index.ts';
 export type { Retention } from '../runtime/embedded/store/retention.ts';
 

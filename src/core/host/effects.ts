@@ -13,7 +13,14 @@ import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
-import { type Action, type Activity, type ActivityRequest, approvalText, type Decision, type Outcome } from '../ports/index.ts';
+import {
+  type Action,
+  type Activity,
+  type ActivityRequest,
+  approvalText,
+  type Decision,
+  type ActivityOutcome,
+} from '../ports/index.ts';
 import { type Admission, denied } from './admission.ts';
 import { type ActivityOrder, type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { canonicalRequest } from './canonical-text.ts';
@@ -26,13 +33,13 @@ const TABLE = 'activity';
 /** An intent as it is stored. */
 type StoredIntent = ActivityRequest & { readonly cancelled?: true };
 
-const UNKNOWN: Outcome = {
+const UNKNOWN: ActivityOutcome = {
   status: 'unknown',
   detail: 'the host stopped while it was running, so its outcome is unknown',
 };
 
-const NOT_STARTED: Outcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
-const OVERLOADED: Outcome = {
+const NOT_STARTED: ActivityOutcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
+const OVERLOADED: ActivityOutcome = {
   status: 'refused',
   refusal: { reason: 'overloaded', detail: `this host has reached its limit of ${ACTIVITIES_MAX} concurrent activities` },
 };
@@ -40,7 +47,7 @@ const OVERLOADED: Outcome = {
 export class EffectAdapter {
   readonly #options: HostOptions;
   readonly #admission: () => Admission;
-  readonly #onOutcome: (flight: InFlight, outcome: Outcome) => void;
+  readonly #onOutcome: (flight: InFlight, outcome: ActivityOutcome) => void;
   readonly #inFlight = new HighChurnMap<string, InFlight>();
   /**
    * The attempts that are still running, by key and fence. Unlike `#inFlight`, it includes those that no actor waits for any
@@ -50,7 +57,7 @@ export class EffectAdapter {
   /** The activities that were in flight before a reload. `recover` takes back those that have a stored intent. */
   readonly #inherited = new Map<string, InFlight>();
 
-  constructor(options: HostOptions, admission: () => Admission, onOutcome: (flight: InFlight, outcome: Outcome) => void) {
+  constructor(options: HostOptions, admission: () => Admission, onOutcome: (flight: InFlight, outcome: ActivityOutcome) => void) {
     this.#options = options;
     this.#admission = admission;
     this.#onOutcome = onOutcome;
@@ -123,7 +130,7 @@ export class EffectAdapter {
   }
 
   /** Records an outcome. Returns false if no actor waits for that attempt any more. */
-  finish(flight: InFlight, outcome: Outcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
+  finish(flight: InFlight, outcome: ActivityOutcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
     const { request, at } = flight;
     if (this.#inFlight.get(at) !== flight) return false;
     this.#inFlight.delete(at);
@@ -301,7 +308,7 @@ export class EffectAdapter {
     };
   }
 
-  #reportOutcome(flight: InFlight, outcome: Outcome): void {
+  #reportOutcome(flight: InFlight, outcome: ActivityOutcome): void {
     if (flight.outcome !== null) return;
     flight.outcome = outcome;
     this.#onOutcome(flight, outcome);

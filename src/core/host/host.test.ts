@@ -8,7 +8,7 @@ import {
   type Commit,
   type Context,
   type Effects,
-  type Outcome,
+  type ActivityOutcome,
   type RecordWrite,
   type Actor,
   type ActorInput,
@@ -63,7 +63,7 @@ class Diary implements Actor {
 class Bench {
   readonly heard: string[] = [];
   readonly left: string[] = [];
-  readonly started: { request: ActivityRequest; done: (outcome: Outcome) => void }[] = [];
+  readonly started: { request: ActivityRequest; done: (outcome: ActivityOutcome) => void }[] = [];
   readonly cancelled: string[] = [];
   readonly failed: Error[] = [];
   readonly entries: string[] = [];

@@ -1,5 +1,5 @@
 /** An activity between its durable intent and its outcome. */
-import type { ActivityRequest, Decision, Outcome } from '../ports/index.ts';
+import type { ActivityRequest, Decision, ActivityOutcome } from '../ports/index.ts';
 
 export interface InFlight {
   readonly request: ActivityRequest;
@@ -10,11 +10,11 @@ export interface InFlight {
   readonly at: string;
   readonly attemptKey: string;
   /** Set once, so that no attempt has two outcomes. */
-  outcome: Outcome | null;
+  outcome: ActivityOutcome | null;
   /** True once it was passed to the runtime, which must then report an outcome. */
   started: boolean;
   /** If set, the activity ends with this outcome instead of being started. */
-  prevented: Outcome | null;
+  prevented: ActivityOutcome | null;
   /** The gate's decision just before the start. The ledger records it with the outcome. */
   decision: Decision | null;
   /** An attempt with the same key and fence that starts when this one has stopped. */

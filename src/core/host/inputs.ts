@@ -1,7 +1,7 @@
 /** The inputs of a host, and the names by which it recognises them after it has reloaded its actors from the store. */
 import { canonicalJson, hex, type Id, sha256, utf8 } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
-import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
+import type { AuditEntry, HaltRecord, ActivityOutcome, StoredWrite } from '../ports/index.ts';
 import type { ReadOrder } from './batch.ts';
 import type { OnRecords } from './dedupe.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
@@ -12,7 +12,7 @@ export type Input =
   | Message
   | Submitted
   | { readonly kind: 'timer'; readonly key: string }
-  | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: Outcome }
+  | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: ActivityOutcome }
   | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
   | { readonly kind: 'host-records'; readonly onRecords: OnRecords; readonly records: readonly StoredWrite[] }
   | { readonly kind: 'halt'; readonly record: HaltRecord }

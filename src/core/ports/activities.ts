@@ -4,7 +4,7 @@
  */
 import type { Id } from '../kernel/index.ts';
 import type { Refusal } from '../protocol/index.ts';
-import type { Activity, Outcome } from './actor.ts';
+import type { Activity, ActivityOutcome } from './actor.ts';
 
 /**
  * An activity as the host starts it. `room` names the requesting actor, and `causation` is the id of the message that led to it.
@@ -19,7 +19,7 @@ export interface ActivityRequest extends Activity {
 
 /** Runs activities. `done` is called exactly once for each `start`, never before `start` returns. */
 export interface Activities {
-  start(request: ActivityRequest, done: (outcome: Outcome) => void): void;
+  start(request: ActivityRequest, done: (outcome: ActivityOutcome) => void): void;
   /** Requests cancellation. The activity still reports one outcome: `cancelled`, or its result if it had already finished. */
   cancel(actor: string, key: string, fence: number): void;
 }

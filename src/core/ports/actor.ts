@@ -47,7 +47,7 @@ export interface Activity<P = unknown> {
 }
 
 /** How one attempt of an activity ended. `unknown`: the host stopped while a `once` activity was running. */
-export type Outcome<R = unknown> =
+export type ActivityOutcome<R = unknown> =
   | { readonly status: 'done'; readonly value: R }
   /** `data`: what the activity's function tells its actor about the failure. */
   | { readonly status: 'failed'; readonly retryable: boolean; readonly detail: string; readonly data?: Json }
@@ -74,7 +74,7 @@ export type ActorInput =
       readonly key: string;
       readonly fence: number;
       readonly attempt: number;
-      readonly outcome: Outcome;
+      readonly outcome: ActivityOutcome;
     };
 
 /** Deterministic time, randomness and ids for one input. Use these instead of `Date.now()` and `Math.random()`. */

@@ -9,7 +9,7 @@ export type {
   Diagnosis,
   Draft,
   Effects,
-  Outcome,
+  ActivityOutcome,
   Actor,
   ActorInput,
   StoredRecord,

@@ -29,7 +29,7 @@ import { Handshake } from './handshake.ts';
 import type { KeyRing } from './key-ring.ts';
 import type { Signer } from './keys.ts';
 import { type Refusal, REFUSALS } from './refusal.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 import { type Result, WireTable } from './wire-table.ts';
 
 export const RECORD_HEAD_BYTES = 12;
@@ -58,7 +58,7 @@ export interface ConnectionSetupOptions {
 
 /** An established connection: the session, and the negotiated contracts. */
 export interface EstablishedConnection {
-  readonly session: Session;
+  readonly session: PeerSession;
   readonly table: WireTable;
   /** For each of the peer's contracts, by type: whether this host has the same version, another minor version, or none. */
   readonly understood: ReadonlyMap<string, ContractMatch>;
@@ -80,7 +80,7 @@ export class ConnectionSetup {
   readonly #ownList: Uint8Array;
   readonly #ownKeyId: Uint8Array;
   #handshake: Handshake;
-  #session: Session | null = null;
+  #session: PeerSession | null = null;
   #peerList: Uint8Array | null = null;
 
   private constructor(self: ConnectionSetupOptions, list: Uint8Array, key: Signer, handshake: Handshake) {

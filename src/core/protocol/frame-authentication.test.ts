@@ -7,7 +7,7 @@ import { encodeFrame, type FrameHeader, openFrame } from './frame.ts';
 import type { Signer } from './keys.ts';
 import { revokeKey } from './membership.ts';
 import { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
-import { Session } from './session.ts';
+import { PeerSession } from './session.ts';
 
 const { crypto } = await openCrypto();
 const MINUTE = 60_000;
@@ -133,8 +133,9 @@ describe('a frame in a session', () => {
     const meets = (host: number, since: number): string | undefined => {
       const id = new Uint8Array(Uint32Array.of(host, 0).buffer);
       const keys = { sendKey: a.publicKey.slice(), receiveKey: b.publicKey.slice(), peerKeyId: a.id };
-      return door.add(new Session({ ...keys, id, peer: hostName(String(host)), peerContracts: id, version: 2, since }, crypto))
-        ?.reason;
+      return door.add(
+        new PeerSession({ ...keys, id, peer: hostName(String(host)), peerContracts: id, version: 2, since }, crypto),
+      )?.reason;
     };
     for (let host = 0; host < 4096; host++) meets(host, T0);
     for (let host = 1; host < 4096; host++) meets(host, T0 + 45 * MINUTE); // all but one are still there

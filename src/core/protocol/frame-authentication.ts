@@ -17,7 +17,7 @@ import { type KeyRing, SKEW } from './key-ring.ts';
 import type { Signer } from './keys.ts';
 import { ReplayWindow } from './replay-window.ts';
 import type { Refusal } from './refusal.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 
 /** The header fields for one outgoing frame, and the function that computes its tag. */
 export interface FrameSeal extends Pick<FrameHeader, 'authentication' | 'key' | 'sequence' | 'signedAt'> {
@@ -34,7 +34,7 @@ export function sealSigned(key: Signer, sequence: number, now: Millis): FrameSea
 /**
  * Authenticates a frame with a session's MAC. Returns null if the session is exhausted or expired, and a new handshake is needed.
  */
-export function sealInSession(session: Session, now: Millis): FrameSeal | null {
+export function sealInSession(session: PeerSession, now: Millis): FrameSeal | null {
   const sequence = session.next(now);
   if (sequence === null) return null;
   return { authentication: 'session', key: session.id, sequence, signedAt: 0, seal: (bytes) => session.tag(bytes) };
@@ -59,8 +59,8 @@ export class FrameAuthenticator {
   readonly #realm: string;
   readonly #host: string;
   readonly #since: Millis;
-  readonly #sessions: Map<string, Session> = new Map();
-  readonly #byPeer: Map<string, Session[]> = new Map();
+  readonly #sessions: Map<string, PeerSession> = new Map();
+  readonly #byPeer: Map<string, PeerSession[]> = new Map();
   /**
    * The replay windows for signed frames. The outer key is the sender and the addressee, which is this host, or `*` for a frame
    * to any host. The inner key is the sender's incarnation.
@@ -75,7 +75,7 @@ export class FrameAuthenticator {
   }
 
   /** Accepts frames of this session from now on. Only the two latest sessions with a peer are kept, and older ones are wiped. */
-  add(session: Session): Refusal | null {
+  add(session: PeerSession): Refusal | null {
     if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#dropExpiredPeers(session.since);
     const known = this.#byPeer.get(session.peer) ?? [];
     if (known.length === 0 && this.#byPeer.size >= PEERS_MAX) {
@@ -116,7 +116,7 @@ export class FrameAuthenticator {
     }
   }
 
-  #drop(session: Session): void {
+  #drop(session: PeerSession): void {
     this.#sessions.delete(hex(session.id));
     session.wipe();
   }

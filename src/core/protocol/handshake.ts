@@ -1,7 +1,7 @@
 /**
  * The mutually authenticated key exchange between two hosts, with X25519 for key agreement and Ed25519 for identity (after SIGMA,
  * Krawczyk 2003, and ISO/IEC 9798-3). It is a state machine without I/O. The runtime supplies the bytes, the time and a random
- * 32-byte seed, and finally gets a `Session`.
+ * 32-byte seed, and finally gets a `PeerSession`.
  *
  *   initiator                                                          responder
  *      │── hello: versions, key id, addressee, ephemeral key, contracts ──▶│   not yet authenticated
@@ -34,7 +34,7 @@ import type { Crypto, KeyPair } from './crypto.ts';
 import { type KeyRing, SKEW } from './key-ring.ts';
 import { KEY_ID_BYTES, keyText, type Signer } from './keys.ts';
 import type { Refusal } from './refusal.ts';
-import { Session } from './session.ts';
+import { PeerSession } from './session.ts';
 
 const HELLO_BYTES = 108;
 const REPLY_BYTES = 188;
@@ -62,7 +62,7 @@ export interface HandshakeSelf {
 
 /** The result of one message: any bytes to send to the peer, and the session once the handshake is complete. */
 export type HandshakeStep =
-  | { readonly ok: true; readonly send: Uint8Array | null; readonly session: Session | null }
+  | { readonly ok: true; readonly send: Uint8Array | null; readonly session: PeerSession | null }
   | { readonly ok: false; readonly refusal: Refusal };
 
 /** `at` names the message that this side is waiting for. */
@@ -281,10 +281,10 @@ export class Handshake {
     return secrets;
   }
 
-  #createSession(agreed: Agreed, role: 'initiator' | 'responder', now: Millis): Session {
+  #createSession(agreed: Agreed, role: 'initiator' | 'responder', now: Millis): PeerSession {
     const { secrets, peer, peerKeyId, peerContracts, version } = agreed;
     const [initiatorKey, responderKey] = [secrets.slice(0, 32), secrets.slice(32, 64)];
-    const session = new Session(
+    const session = new PeerSession(
       {
         id: secrets.slice(96, 104),
         peer,

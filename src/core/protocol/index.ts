@@ -87,7 +87,7 @@ export { KEY_ANNOUNCED, KEY_LIFE_MAX, KEY_OVERLAP, KEY_ROTATION, KeyRing, SKEW, 
 export { KeyChain, type SigningContext, verifyInContext, SeedSigner, type Signer } from './keys.ts';
 export { admitMember, revokeKey, succeedKey } from './membership.ts';
 export { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
-export { Session } from './session.ts';
+export { PeerSession } from './session.ts';
 export {
   assertJoinable,
   type ConsumerNotice,

@@ -4,14 +4,14 @@ import { A, B, connect, hostName, makeRealm, selfOf, T0, turned } from '../../..
 import { concat } from '../kernel/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
 import { REPLAY_WINDOW } from './replay-window.ts';
-import { type Session, SESSION_FRAMES_MAX, SESSION_LIFE } from './session.ts';
+import { type PeerSession, SESSION_FRAMES_MAX, SESSION_LIFE } from './session.ts';
 
 const { crypto } = await openCrypto();
 const realm = makeRealm(crypto);
 const a = selfOf(realm, A, realm.member(hostName(A), 1));
 const b = selfOf(realm, B, realm.member(hostName(B), 2));
 let seeds = 0;
-const pair = (now = T0): [Session, Session] => connect(a, b, now, [(seeds += 2) % 250, (seeds + 1) % 250]);
+const pair = (now = T0): [PeerSession, PeerSession] => connect(a, b, now, [(seeds += 2) % 250, (seeds + 1) % 250]);
 
 interface Sealed {
   readonly sequence: number;
@@ -20,7 +20,7 @@ interface Sealed {
 }
 
 /** A frame in small: what the tag covers holds session and number. */
-function seal(session: Session, content: Uint8Array, now = T0): Sealed {
+function seal(session: PeerSession, content: Uint8Array, now = T0): Sealed {
   const sequence = session.next(now)!;
   const number = new Uint8Array(8);
   new DataView(number.buffer).setBigUint64(0, BigInt(sequence));
@@ -28,7 +28,7 @@ function seal(session: Session, content: Uint8Array, now = T0): Sealed {
   return { sequence, bytes, tag: session.tag(bytes) };
 }
 
-const open = (session: Session, { sequence, bytes, tag }: Sealed, now = T0): string | null =>
+const open = (session: PeerSession, { sequence, bytes, tag }: Sealed, now = T0): string | null =>
   session.receive(sequence, bytes, tag, now)?.reason ?? null;
 
 describe('a session', () => {

@@ -33,7 +33,7 @@ export interface SessionTerms {
   readonly receiveKey: Uint8Array;
 }
 
-export class Session {
+export class PeerSession {
   readonly id: Uint8Array;
   readonly peer: string;
   readonly peerKeyId: Uint8Array;

@@ -1,6 +1,6 @@
 /**
  * A client for one project on GitLab. Gitbeaker builds the REST requests and follows their pages, and the connection sends them.
- * A request that GitLab refuses rejects with a `Refusal`.
+ * A request that GitLab refuses rejects with a `GitLabRefusal`.
  */
 import { ForgeError } from '../../core/ports/forge-error.ts';
 import { type Connection, graphqlErrors, type Reply } from './connection.ts';
@@ -50,7 +50,7 @@ interface RequestOptions {
   readonly body?: object;
 }
 
-export type Refusal = ForgeError & { readonly status: number; readonly reason: string };
+export type GitLabRefusal = ForgeError & { readonly status: number; readonly reason: string };
 export type User = { readonly username: string } | null;
 
 interface CurrentUser {
@@ -187,8 +187,8 @@ export class GitLabApi {
   }
 }
 
-export function isRefusal(error: unknown, statuses: readonly number[]): error is Refusal {
-  return error instanceof ForgeError && statuses.includes((error as Refusal).status);
+export function isRefusal(error: unknown, statuses: readonly number[]): error is GitLabRefusal {
+  return error instanceof ForgeError && statuses.includes((error as GitLabRefusal).status);
 }
 
 export function isUnknownField(error: unknown, field: string): boolean {

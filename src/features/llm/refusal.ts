@@ -5,22 +5,22 @@
 import { asFinal } from '../flow/failures.ts';
 
 /** Which guardrail ended a run. It has none of the blocked content, so a page may see it. */
-export interface Refusal {
+export interface GuardrailRefusal {
   /** What the guardrail checked: the user's input, the agent's answer, or the arguments or the output of a tool. */
   readonly stage: 'input' | 'output' | 'tool-input' | 'tool-output';
   /** The guardrail's name. */
   readonly guardrail: string;
 }
 
-const refusals = new WeakMap<object, Refusal>();
+const refusals = new WeakMap<object, GuardrailRefusal>();
 
 /** Marks an error as a refusal. It is final: a handler that does not catch it is not retried. */
-export function asRefusal<E extends Error>(error: E, refusal: Refusal): E {
+export function asRefusal<E extends Error>(error: E, refusal: GuardrailRefusal): E {
   refusals.set(error, refusal);
   return asFinal(error);
 }
 
 /** The refusal that a thrown value stands for, or undefined for any other failure. */
-export function findRefusal(thrown: unknown): Refusal | undefined {
+export function findRefusal(thrown: unknown): GuardrailRefusal | undefined {
   return refusals.get(thrown as object);
 }

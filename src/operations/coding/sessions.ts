@@ -17,7 +17,7 @@ import { orFail, orRetry } from './workplace.ts';
 
 const MERGES_KEPT = 16;
 
-export interface Session {
+export interface RunSession {
   /** Starts it under these cost limits. Resolves with null if there turns out to be nothing to do. */
   start(limits: {
     readonly costMax: number;
@@ -36,7 +36,11 @@ export interface Session {
  * 3. Merge the base branch, if the call asks for an `update`.
  * 4. Send the reply.
  */
-export async function nextSession(call: TaskCall, currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
+export async function nextSession(
+  call: TaskCall,
+  currentRun: CurrentRun | null,
+  pushed: string | null,
+): Promise<RunSession | null> {
   // The work that was found on the branch may already answer this call, which the caller decides.
   if (currentRun === null) return call.state.recovered?.message === call.ctx.message.id ? null : restart(call, pushed);
   const { reply } = call.request;
@@ -46,7 +50,7 @@ export async function nextSession(call: TaskCall, currentRun: CurrentRun | null,
   const { run, view } = currentRun;
   // A crash may have come between the start of the run and the copying of its tests.
   if (call.state.verdict === null) await restoreTests(call.workplace.places, call.state, run);
-  const send: Session = {
+  const send: RunSession = {
     start: async (limits) => {
       await call.save({ ...call.state, merging: undefined });
       const options = { ...limits, id, by: reply!.by, edits: false };
@@ -55,7 +59,7 @@ export async function nextSession(call: TaskCall, currentRun: CurrentRun | null,
     },
   };
   const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
-  const resume: Session = { start: async (limits) => orRetry(await call.runs.resume(run, { ...unchanged, ...limits })) };
+  const resume: RunSession = { start: async (limits) => orRetry(await call.runs.resume(run, { ...unchanged, ...limits })) };
   const isStopped =
     isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view)) || usageLimitWait(view, Date.now()) !== null;
   const awaitsMerge = awaitsItsMerge(call, view);
@@ -72,7 +76,7 @@ export async function nextSession(call: TaskCall, currentRun: CurrentRun | null,
     const base = await call.base();
     // People's commits are checked against the base even if it has not moved.
     const isForced = isUnchecked(call.state, view) || (isDone && pushed !== null && !(await remote.contains(tip, pushed)));
-    const start: Session['start'] = async (limits) => {
+    const start: RunSession['start'] = async (limits) => {
       await call.save(await withBase(remote, call.state, base));
       return requestMerge(call, run, base.commit, { ...limits, id: UPDATE_MERGE + id, isDone, isForced });
     };
@@ -102,7 +106,7 @@ function hasUnsentReply(call: TaskCall): boolean {
  * For a task that has no run on this machine. Returns a session that starts a new run, or null if the stored verdict still
  * answers the call.
  */
-async function restart(call: TaskCall, pushed: string | null): Promise<Session | null> {
+async function restart(call: TaskCall, pushed: string | null): Promise<RunSession | null> {
   const { approve, branch, isSupervised } = call.request;
   const { task, title } = call.callRecord().terms;
   const { verdict, recent, merging } = call.state;

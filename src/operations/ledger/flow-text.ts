@@ -4,7 +4,7 @@
  * version.
  */
 import type { ErrorInfo } from '../../core/kernel/index.ts';
-import type { Outcome } from '../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
 import { isSharedResult } from '../../features/flow/payloads.ts';
 import { readableValue } from '../../features/flow/values.ts';
@@ -75,7 +75,7 @@ export function formatFlowDecision(body: Body): string | null {
  * Formats the outcome of a handler's activity. Returns null if the caller's generic text is sufficient. A refusal that has the
  * field `ask` means that the policy requires an approval.
  */
-export function formatFlowOutcome(outcome: Outcome): string | null {
+export function formatFlowOutcome(outcome: ActivityOutcome): string | null {
   if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
   if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
   const { said, waiting, interrupted, result } = outcome.value as Body;

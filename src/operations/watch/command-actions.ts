@@ -10,7 +10,7 @@ import { approveCommand, code, commentKey, helpText, skeinSays } from './ticket-
 const STRANGERS_ANSWERED_MAX = 5;
 
 /** A command's answer with its effect on the state, or with the round that it needs. */
-type Outcome =
+type CommandEffect =
   | { readonly answer: string; readonly changes?: Partial<TicketState>; readonly isRetry?: boolean }
   | { readonly answer: string; readonly round: Pick<RoundAction, 'cause' | 'approve' | 'discard'> };
 
@@ -47,7 +47,7 @@ function outcomeOf(
   observation: Observation,
   rules: Rules,
   now: number,
-): Outcome {
+): CommandEffect {
   const { verdict, seen } = state;
   if (command.name === 'help') return { answer: helpText(command.unknown, observation.account) };
   const spent = verdict?.costUsd ?? 0;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
+import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
 import { type ActivitiesOptions, type ActivityTable, embeddedActivities } from './activities.ts';
 import { fileBlobs } from './blobs.ts';
 import { direct, type Exec } from './exec.ts';
@@ -24,7 +24,7 @@ function request(name: string, key = 'key', more: Partial<ActivityRequest> = {})
   };
 }
 
-const run = (activities: Activities, one: ActivityRequest): Promise<Outcome> =>
+const run = (activities: Activities, one: ActivityRequest): Promise<ActivityOutcome> =>
   new Promise((resolve) => activities.start(one, resolve));
 
 describe('an activity that is started again after it was cancelled', () => {
@@ -86,7 +86,7 @@ describe('an outcome', () => {
     };
     const check: ActivityFunction<null, string> = async (_, io) =>
       (await io.exec(['npm', 'test'], { cwd: '/', env: {}, timeoutMs: 1, keepBytes: 1, outputBytesMax: 1 })).ended;
-    const after = (how: 'cancelled' | 'not-started'): Promise<Outcome> =>
+    const after = (how: 'cancelled' | 'not-started'): Promise<ActivityOutcome> =>
       run(make({ check }, { exec: ended(how) }), request('check'));
     expect(await after('cancelled')).toEqual({ status: 'cancelled', detail: 'npm: the warden was killed' });
     expect(await after('not-started')).toEqual({ status: 'failed', retryable: true, detail: 'npm: the warden was killed' });

@@ -5,7 +5,7 @@
  * and concurrency slot are free when the actor sees the outcome. Policy is checked elsewhere.
  */
 import { assert, copyJson, errorMessage, type Millis, HighChurnMap } from '../../core/kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
+import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
 import { Bulkhead } from '../../core/structures/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo, rejectOnInterruption, InterruptedError } from './activity.ts';
 import type { Blobs } from './blobs.ts';
@@ -43,7 +43,7 @@ export interface ActivitiesOptions {
 /** One execution of an activity, from its request until its outcome is reported through `done`. */
 interface Attempt {
   readonly request: ActivityRequest;
-  readonly done: (outcome: Outcome) => void;
+  readonly done: (outcome: ActivityOutcome) => void;
   readonly abort: AbortController;
   deadline: Millis | null;
   /** Cancels the deadline timer. */
@@ -53,7 +53,7 @@ interface Attempt {
   /** Set once the outcome has been reported. */
   isOver?: true;
   /** The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has stopped. */
-  decided: Outcome | null;
+  decided: ActivityOutcome | null;
   /**
    * The host can start the same activity again after reloading its state. That new attempt waits here until this one has stopped.
    */
@@ -76,7 +76,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   };
 
   // Reports the outcome, and lets a waiting restart of the same activity proceed.
-  const finish = (attempt: Attempt, outcome: Outcome): void => {
+  const finish = (attempt: Attempt, outcome: ActivityOutcome): void => {
     attempt.disarm();
     attempt.isOver = true;
     if (attempt.successor === null) activeAttempts.delete(attemptKey(attempt.request));
@@ -98,7 +98,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   };
 
   /** Ends an attempt early with the given outcome, unless its outcome is already decided. */
-  const stop = (attempt: Attempt, outcome: Outcome): void => {
+  const stop = (attempt: Attempt, outcome: ActivityOutcome): void => {
     if (attempt.decided !== null) return;
     attempt.decided = outcome;
     attempt.disarm();
@@ -142,7 +142,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   };
 
   // Calls the activity's function. `settle` is called once: when the function ends, or when the grace period expires.
-  const run = (attempt: Attempt, settle: (outcome: Outcome) => void): void => {
+  const run = (attempt: Attempt, settle: (outcome: ActivityOutcome) => void): void => {
     const { request, abort } = attempt;
     const io: ActivityIo = {
       idempotencyKey: request.idempotencyKey,
@@ -157,7 +157,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
         ? (payload: unknown): Promise<unknown> => pure.run(request.name, payload)
         : (options.table[request.name] as ActivityFunction<unknown, unknown>);
     let grace: NodeJS.Timeout | undefined;
-    const end = (outcome: Outcome | null): void => {
+    const end = (outcome: ActivityOutcome | null): void => {
       if (attempt.onStop === null) return; // the attempt already ended when its grace period expired
       attempt.onStop = null;
       clearTimeout(grace);
@@ -168,7 +168,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
     attempt.onStop = startGrace;
     const call = async (): Promise<void> => {
-      let outcome: Outcome | null = null;
+      let outcome: ActivityOutcome | null = null;
       try {
         if (attempt.decided === null)
           outcome = resultToOutcome(request.name, await perform(request.payload, io), options.resultBytesMax);
@@ -217,17 +217,17 @@ function attemptKey({ room, key, fence }: { readonly room: string; readonly key:
   return `${room}\0${key}\0${fence}`;
 }
 
-function unknownActivityOutcome(table: ActivityTable, name: string): Outcome {
+function unknownActivityOutcome(table: ActivityTable, name: string): ActivityOutcome {
   const detail = `unknown activity "${name}"; available activities: ${Object.keys(table).join(', ')}`;
   return { status: 'failed', retryable: false, detail };
 }
 
-function queueFullOutcome(name: string): Outcome {
+function queueFullOutcome(name: string): ActivityOutcome {
   const detail = `the queue of activity ${name} is full (${QUEUE_MAX} waiting): try again later`;
   return { status: 'refused', refusal: { reason: 'overloaded', detail } };
 }
 
-function resultToOutcome(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): Outcome {
+function resultToOutcome(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): ActivityOutcome {
   try {
     const copy = copyJson(value ?? null, `the result of ${name}`);
     const bytes = Buffer.byteLength(JSON.stringify(copy));
@@ -240,7 +240,7 @@ function resultToOutcome(name: string, value: unknown, bytesMax = OUTCOME_BYTES_
 }
 
 /** Converts an error thrown by an activity function to an outcome. */
-export function errorToOutcome(error: unknown): Outcome {
+export function errorToOutcome(error: unknown): ActivityOutcome {
   const detail = errorMessage(error).slice(0, DETAIL_CHARS_MAX);
   try {
     if (error instanceof InterruptedError) return { status: 'cancelled', detail };

@@ -12,7 +12,7 @@ import { Connector } from './connector.ts';
 import { findDropped } from './dropped-connections.ts';
 import { databaseError, isConnectionLimit } from './errors.ts';
 import { Primary, sever } from './primary.ts';
-import { type Listener, type Prepared, Session } from './session.ts';
+import { type Listener, type Prepared, DatabaseSession } from './session.ts';
 
 const CONNECT_MS = 5000;
 const QUERY_MS = 30_000;
@@ -55,8 +55,8 @@ export class Database implements Queryable {
   readonly #pool: Pg.Pool;
   readonly #poolSize: number;
   readonly #queryMs: number;
-  /** The `Session` of each connection: a wrapper that configures the connection and runs its statements. */
-  readonly #sessions = new Map<Pg.Client, Session>();
+  /** The `DatabaseSession` of each connection: a wrapper that configures the connection and runs its statements. */
+  readonly #sessions = new Map<Pg.Client, DatabaseSession>();
   /** The connections in use, with the time they were taken. */
   readonly #busy = new Map<Pg.Client, number>();
   /** Reject functions of requests that are waiting for a connection. Closing the pool would otherwise leave them hanging. */
@@ -184,7 +184,7 @@ export class Database implements Queryable {
    * Takes a connection to the primary, trying each server in turn. If a server is at its connection limit, it keeps retrying for
    * `waitMs`.
    */
-  async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<Session> {
+  async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<DatabaseSession> {
     const deadline = performance.now() + waitMs;
     for (let round = 1; ; round++) {
       const errors: StoreError[] = [];
@@ -227,11 +227,11 @@ export class Database implements Queryable {
   }
 
   /** Returns a connection's session. A new connection is first configured, and rejected if its server is a standby. */
-  async #checkedWritable(client: Pg.PoolClient): Promise<Session> {
+  async #checkedWritable(client: Pg.PoolClient): Promise<DatabaseSession> {
     const known = this.#sessions.get(client);
     if (known !== undefined) return known;
     try {
-      const session = new Session(client, this.#address);
+      const session = new DatabaseSession(client, this.#address);
       this.#sessions.set(client, session);
       client.once('end', () => this.#sessions.delete(client));
       await session.configure();

@@ -3,7 +3,7 @@
  * the server, over a new connection, whether it is working on that statement.
  */
 import type * as Pg from 'pg';
-import type { Request, Session } from './session.ts';
+import type { Request, DatabaseSession } from './session.ts';
 
 const SILENT_MS = 900; // a reply may be in flight, so two observations this far apart are needed
 const UPLOAD_BYTES_PER_MS_MIN = 128; // allows for upload time, since the server lists only fully received statements
@@ -23,7 +23,7 @@ const suspects = new WeakMap<Request, { readonly since: number; readonly bytesRe
  * Returns the sessions whose statement or reply was lost. `probe` is a new connection to the same server. A session counts as
  * dropped if two calls, about a second apart, both find the server not working on its request, and no bytes arrived in between.
  */
-export async function findDropped(probe: Pg.Client, sessions: Iterable<Session>): Promise<Session[]> {
+export async function findDropped(probe: Pg.Client, sessions: Iterable<DatabaseSession>): Promise<DatabaseSession[]> {
   const waiting = [...sessions].flatMap((session) => {
     const { request, socket } = session;
     if (request === null) return [];
@@ -32,7 +32,7 @@ export async function findDropped(probe: Pg.Client, sessions: Iterable<Session>)
   });
   if (waiting.length === 0) return [];
   const { rows } = await probe.query<{ tag: string }>(WORKING, [waiting.map(({ session }) => session.tag)]);
-  const dropped: Session[] = [];
+  const dropped: DatabaseSession[] = [];
   for (const { session, request } of waiting) {
     const [suspect, { bytesRead }] = [suspects.get(request), session.socket];
     if (session.request !== request || rows.some(({ tag }) => tag === session.tag)) suspects.delete(request);

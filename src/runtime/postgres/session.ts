@@ -38,7 +38,7 @@ export interface Request {
   readonly bytesWrittenBefore: number;
 }
 
-export class Session {
+export class DatabaseSession {
   readonly client: Pg.PoolClient;
   /** An SQL comment prepended to every statement, which identifies the session in `pg_stat_activity` even through a pooler. */
   readonly tag: string = `/* skein ${randomBytes(6).toString('hex')} */`;

@@ -42,7 +42,7 @@ const CLOSING_MS = 5000; // how long `close` waits for an unavailable database
 type CommitDone = (error: StoreError | null, sequence: number) => void;
 
 /** The state of the store from one call of `open` until it is closed or reopened. */
-interface Session {
+interface OpenState {
   readonly tenure: Tenure;
   /** Inputs that will be journaled with the next commit. */
   readonly inputs: PendingInputs;
@@ -61,7 +61,7 @@ export class PostgresStore implements Store, Ledger, Journal {
   readonly survives: Survives = 'node-loss';
   readonly #options: LogicalHost;
   readonly #holder = randomUUID();
-  #session: Session | null = null;
+  #session: OpenState | null = null;
   /** Serializes calls to `open` and `close`. */
   #lastOpenOrClose: Promise<unknown> = Promise.resolve();
 
@@ -189,7 +189,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     session.ended.abort();
   }
 
-  async #writeAll(session: Session): Promise<void> {
+  async #writeAll(session: OpenState): Promise<void> {
     do {
       await nextTurn(); // lets commits triggered by the last acknowledgements join the group
       const { group, dones } = session.waiting.shift()!;
@@ -200,7 +200,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     session.writing = null;
   }
 
-  async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
+  async #write({ tenure, ended }: OpenState, group: CommitGroup): Promise<StoreError | null> {
     const { database, compressesJournal } = this.#options;
     const finalized = group.finalize(compressesJournal?.());
     void vacuumRecords(database, finalized.puts.length + finalized.deletions.length);

@@ -6,7 +6,7 @@
  * stops, or continues for some steps as an *orphan*.
  */
 import { type Millis, HighChurnMap, type Random } from '../../core/kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
+import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
 /** A point inside an activity. `at` names it, and the next step happens `wait` ms later. */
@@ -23,7 +23,7 @@ export interface SimActivityContext {
 
 export interface SimActivity<P = never, R = unknown> {
   /** `finally` blocks run if the activity is stopped from outside. */
-  run(payload: P, context: SimActivityContext): Generator<ActivityStep, Outcome<R>, void>;
+  run(payload: P, context: SimActivityContext): Generator<ActivityStep, ActivityOutcome<R>, void>;
   /**
    * Whether the activity can keep running as an orphan after its host crashes. False for programs that the process supervisor
    * kills with the host.
@@ -50,13 +50,13 @@ export interface SimActivitiesOptions {
 
 interface Running {
   readonly request: ActivityRequest;
-  readonly steps: Generator<ActivityStep, Outcome, void>;
+  readonly steps: Generator<ActivityStep, ActivityOutcome, void>;
   /** Receives the outcome. Null once the host has crashed. */
-  done: ((outcome: Outcome) => void) | null;
+  done: ((outcome: ActivityOutcome) => void) | null;
   /** Steps until an injected failure, or -1 for none. */
   failIn: number;
   /** Set once the activity has ended, while its outcome is being delivered. */
-  outcome: Outcome | null;
+  outcome: ActivityOutcome | null;
   orphan: boolean;
   cancelling: boolean;
   next: Scheduled | null;
@@ -107,7 +107,7 @@ export class SimActivities implements Activities {
     return count;
   }
 
-  start(request: ActivityRequest, done: (outcome: Outcome) => void): void {
+  start(request: ActivityRequest, done: (outcome: ActivityOutcome) => void): void {
     const activity = this.#activitiesByName.get(request.name);
     const starts = (this.#starts.get(request.idempotencyKey) ?? 0) + 1;
     this.#starts.set(request.idempotencyKey, starts);
@@ -173,7 +173,7 @@ export class SimActivities implements Activities {
     if (running.failIn > 0) running.failIn -= 1;
     const step = running.steps.next();
     if (step.done === true) {
-      const failed: Outcome = { status: 'failed', retryable: true, detail: `${running.request.name} lost its result` };
+      const failed: ActivityOutcome = { status: 'failed', retryable: true, detail: `${running.request.name} lost its result` };
       this.#end(running, running.failIn >= 0 && !running.orphan ? failed : step.value);
       return;
     }
@@ -190,7 +190,7 @@ export class SimActivities implements Activities {
   /**
    * Ends an activity, unless it has an outcome already. The outcome is delivered after a delay, during which the host may crash.
    */
-  #end(running: Running, outcome: Outcome): void {
+  #end(running: Running, outcome: ActivityOutcome): void {
     if (running.outcome !== null || !this.#running.has(running)) return;
     running.outcome = outcome;
     running.next?.cancel();
@@ -214,6 +214,6 @@ export class SimActivities implements Activities {
 }
 
 // oxlint-disable-next-line require-yield -- it fails before its first step
-function* unknownActivity(request: ActivityRequest): Generator<ActivityStep, Outcome, void> {
+function* unknownActivity(request: ActivityRequest): Generator<ActivityStep, ActivityOutcome, void> {
   return { status: 'failed', retryable: false, detail: `unknown activity ${request.name}` };
 }

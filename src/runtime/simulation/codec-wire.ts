@@ -20,7 +20,7 @@ import {
   openFrame,
   type Seal,
   SeedSigner,
-  type Session,
+  type PeerSession,
   type Unseal,
   verifyInContext,
   WireTable,
@@ -37,9 +37,9 @@ interface Peer {
   /** The number of frames that it has signed. */
   signed: number;
   /** The sessions for sending, by the receiver's address. */
-  readonly speaks: Map<string, Session>;
+  readonly speaks: Map<string, PeerSession>;
   /** The sessions for receiving, by session id. */
-  readonly hears: Map<string, Session>;
+  readonly hears: Map<string, PeerSession>;
 }
 
 /**
@@ -70,7 +70,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     return { crypto, ring, name: address, key: getPeer(address).key, contracts: contractsHash };
   };
   const seed = (): Uint8Array => crypto.hash(utf8(`simulated handshake ${(handshakes += 1)}`));
-  const shakeHands = (from: string, to: string): Session => {
+  const shakeHands = (from: string, to: string): PeerSession => {
     const { handshake, hello } = Handshake.initiate(handshakeIdentity(from, to), to, seed(), NOW);
     const answering = Handshake.respond(handshakeIdentity(to, from), seed(), NOW);
     const reply = answering.receive(hello, NOW);

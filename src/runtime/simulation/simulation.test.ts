@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
 import { seededRandom } from '../../core/kernel/index.ts';
-import type { ActivityRequest, Commit, Outcome } from '../../core/ports/index.ts';
+import type { ActivityRequest, Commit, ActivityOutcome } from '../../core/ports/index.ts';
 import { type ActivityStep, SimActivities, type SimActivity } from './activities.ts';
 import { withoutAmbient } from './ambient.ts';
 import { simulate, type Simulation, type SimulationOptions, type SimulationResult } from './simulation.ts';
@@ -158,13 +158,13 @@ describe('an activity whose host dies', () => {
   function begin(
     orphan: boolean,
     orphanStep: number,
-  ): { timeline: Timeline; activities: SimActivities; did: string[]; told: Outcome[] } {
+  ): { timeline: Timeline; activities: SimActivities; did: string[]; told: ActivityOutcome[] } {
     const timeline = new Timeline();
     const did: string[] = [];
-    const told: Outcome[] = [];
+    const told: ActivityOutcome[] = [];
     const activity: SimActivity = {
       orphan,
-      *run(): Generator<ActivityStep, Outcome, void> {
+      *run(): Generator<ActivityStep, ActivityOutcome, void> {
         try {
           for (const at of POINTS) {
             did.push(at);

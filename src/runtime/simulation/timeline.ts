@@ -16,7 +16,7 @@ export interface Scheduled {
   cancel(): void;
 }
 
-type Run = (argument: never) => void;
+type Callback = (argument: never) => void;
 
 interface OverflowBucket {
   head: number;
@@ -39,7 +39,7 @@ export class Timeline {
   #next = new Int32Array(INITIAL_SLOTS);
   /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
   #generations = new Int32Array(INITIAL_SLOTS);
-  readonly #callbacks: (Run | null)[] = [];
+  readonly #callbacks: (Callback | null)[] = [];
   readonly #arguments: unknown[] = [];
   #slots = 0;
   #firstFreeSlot = -1;
@@ -111,7 +111,7 @@ export class Timeline {
     if (time > this.#now) this.#advanceTo(time);
   }
 
-  #post(time: Millis, run: Run, argument: unknown): number {
+  #post(time: Millis, run: Callback, argument: unknown): number {
     if (!Number.isSafeInteger(time) || time < this.#now)
       assert(false, `an event cannot happen at ${time} ms, it is ${this.#now} ms`);
     let slot = this.#firstFreeSlot;

@@ -11,7 +11,7 @@ import type {
   Context,
   Effects,
   Halt,
-  Outcome,
+  ActivityOutcome,
   Actor,
   ActorInput,
   StoredRecord,
@@ -272,7 +272,7 @@ export class SmallHost {
       activities: {
         start: (request, done) => {
           this.started.push({ key: request.key, at: world.now, request });
-          const outcome: Outcome = { status: 'done', value: null };
+          const outcome: ActivityOutcome = { status: 'done', value: null };
           world.after(50, () => lives(() => done(outcome)));
         },
         cancel: (_room, key) => void this.cancelled.push(key),

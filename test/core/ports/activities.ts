@@ -1,7 +1,7 @@
 /** What every Activities promises, whatever runs behind the names. */
 import { describe, expect, it } from 'vitest';
 import type { Millis } from '../../../src/core/kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../../src/core/ports/index.ts';
+import type { Activities, ActivityRequest, ActivityOutcome } from '../../../src/core/ports/index.ts';
 
 /** Behind these names: `echo` returns its payload, `hang` runs until it is told to stop, `break` fails for good, `stumble` retryably. */
 export interface ActivitiesBench {
@@ -18,7 +18,7 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
     it('reports what a function returned, after start has returned', async () => {
       const { activities, wait } = makeActivities();
       let inside = true;
-      const outcome = new Promise<Outcome>((resolve) =>
+      const outcome = new Promise<ActivityOutcome>((resolve) =>
         activities.start(request('echo', { payload: { n: 7 } }), (one) => {
           expect(inside).toBe(false);
           resolve(one);
@@ -98,7 +98,7 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
   });
 }
 
-export function run(activities: Activities, one: ActivityRequest): Promise<Outcome> {
+export function run(activities: Activities, one: ActivityRequest): Promise<ActivityOutcome> {
   return new Promise((resolve) => activities.start(one, resolve));
 }
 

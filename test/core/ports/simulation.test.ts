@@ -1,6 +1,6 @@
 /** The simulated runtime against what the ports promise: an equal of the real one, on virtual time. */
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import type { Outcome } from '../../../src/core/ports/index.ts';
+import type { ActivityOutcome } from '../../../src/core/ports/index.ts';
 import { type ConsumerNotice, type Envelope, KeyRing, type Refusal, SeedSigner } from '../../../src/core/protocol/index.ts';
 import {
   type ActivityStep,
@@ -151,7 +151,7 @@ keysConformance('a simulated seed', () => {
   };
 });
 
-const TABLE: readonly (readonly [string, (payload: unknown) => Outcome | null])[] = [
+const TABLE: readonly (readonly [string, (payload: unknown) => ActivityOutcome | null])[] = [
   ['echo', (payload) => ({ status: 'done', value: payload })],
   ['hang', () => null],
   ['break', () => ({ status: 'failed', retryable: false, detail: 'broken' })],
@@ -165,7 +165,7 @@ activitiesConformance('simulated activities', () => {
       name,
       {
         orphan: false,
-        *run(payload: unknown): Generator<ActivityStep, Outcome, void> {
+        *run(payload: unknown): Generator<ActivityStep, ActivityOutcome, void> {
           yield { at: 'begun', wait: 1 };
           for (;;) {
             const outcome = answer(payload);

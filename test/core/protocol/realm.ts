@@ -7,7 +7,7 @@ import {
   type HandshakeSelf,
   KEY_LIFE_MAX,
   KeyRing,
-  type Session,
+  type PeerSession,
   SeedSigner,
   type Signer,
 } from '../../../src/core/protocol/index.ts';
@@ -59,7 +59,7 @@ export function connect(
   right: HandshakeSelf,
   now: number,
   fills: readonly [number, number],
-): [Session, Session] {
+): [PeerSession, PeerSession] {
   const { handshake, hello } = Handshake.initiate(left, right.name, seedOf(fills[0]), now);
   const responder = Handshake.respond(right, seedOf(fills[1]), now);
   const heard = responder.receive(hello, now);

@@ -19,7 +19,7 @@ import {
   sealInSession,
   sealSigned,
   SeedSigner,
-  type Session,
+  type PeerSession,
   SKEW,
   TTL_MAX,
 } from '../../../src/core/protocol/index.ts';
@@ -69,7 +69,7 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       rotated: 0,
       behind: random.below(KEY_ANNOUNCED - 15 * MINUTE),
       sent: new Map<number, number>(),
-      sessions: new Map<number, Session>(),
+      sessions: new Map<number, PeerSession>(),
     };
   });
   type Host = (typeof hosts)[number];

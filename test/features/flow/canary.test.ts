@@ -10,7 +10,7 @@ import {
   type Release,
   type Completed,
 } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Actor } from '../../../src/core/ports/index.ts';
+import type { ActivityOutcome, Actor } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   type Scenario,
@@ -85,7 +85,7 @@ class Shop implements Scenario {
       JSON.parse(this.#shop.host.store.record('flow', 'state', `${owner}\n000`) ?? '{"value":0}').value;
     return {
       orphan: true,
-      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, Outcome<Completed>, void> {
+      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, ActivityOutcome<Completed>, void> {
         const data = message.data as unknown as Data;
         note(data, edition === EDITION, now);
         yield { at: 'asking', wait: random.below(60) };

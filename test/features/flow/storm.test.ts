@@ -5,7 +5,7 @@
  */
 import { expect, it } from 'vitest';
 import { type AgentPayload, type FlowAgent, FlowActor, type Completed } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Actor } from '../../../src/core/ports/index.ts';
+import type { ActivityOutcome, Actor } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   type Scenario,
@@ -36,7 +36,7 @@ const AGENTS: readonly FlowAgent[] = [
 /** Passes on what it received. */
 const worker = (name: string, to: string): SimActivity<AgentPayload, Completed> => ({
   orphan: true,
-  *run({ message }, { random }): Generator<ActivityStep, Outcome<Completed>, void> {
+  *run({ message }, { random }): Generator<ActivityStep, ActivityOutcome<Completed>, void> {
     yield { at: 'asking', wait: random.below(300) };
     yield { at: 'asked', wait: random.below(10) };
     const data = message.data as unknown as Data;

@@ -7,7 +7,7 @@ import { FleetActor, type FleetTiming } from '../../../src/features/shards/core/
 import type { NeedRecord } from '../../../src/features/shards/core/needs.ts';
 import { HeldLease } from '../../../src/core/host/index.ts';
 import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
-import type { Outcome, RecordWrite, Actor } from '../../../src/core/ports/index.ts';
+import type { ActivityOutcome, RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../../src/core/protocol/index.ts';
 import {
   type SimActivityContext,
@@ -299,7 +299,7 @@ export class FleetWorld implements Scenario {
   }
 
   /** One shard of each name: on a machine the store of that name is taken. */
-  *#start(call: fleet.StartCall, origin: string): Generator<ActivityStep, Outcome<null>, void> {
+  *#start(call: fleet.StartCall, origin: string): Generator<ActivityStep, ActivityOutcome<null>, void> {
     yield { at: 'starting', wait: 300 };
     if (this.#helpers.get(call.name)?.alive === true)
       return { status: 'failed', retryable: true, detail: `${call.name} is there already` };
@@ -359,7 +359,7 @@ export class FleetWorld implements Scenario {
     call: fleet.WorkCall,
     scene: SimActivityContext,
     host: SimHost,
-  ): Generator<ActivityStep, Outcome<string>, void> {
+  ): Generator<ActivityStep, ActivityOutcome<string>, void> {
     const act = this.#act(me, call, scene, host);
     if (!ROLE.some((n) => addressOf(n) === me)) return yield* act;
     const lost = { status: 'cancelled', detail: 'the role was lost' } as const;
@@ -388,7 +388,7 @@ export class FleetWorld implements Scenario {
     { entity }: fleet.WorkCall,
     { random, request }: SimActivityContext,
     host: SimHost,
-  ): Generator<ActivityStep, Outcome<string>, void> {
+  ): Generator<ActivityStep, ActivityOutcome<string>, void> {
     let left = random.chance(0.1) ? 20_000 : 50 + random.below(2000);
     const done = { status: 'done', value: me } as const;
     if (entity === null) {

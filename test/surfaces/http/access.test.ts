@@ -3,7 +3,7 @@ import { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { personFromClaims } from '../../../src/surfaces/http/access/claims.ts';
-import { Sessions } from '../../../src/surfaces/http/access/sessions.ts';
+import { LoginSessions } from '../../../src/surfaces/http/access/sessions.ts';
 import { recordedName } from '../../../src/surfaces/http/person.ts';
 import { hasOpenssl, issue } from '../../cluster/security/certificates.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
@@ -128,7 +128,7 @@ test('recorded names are short, plain and distinct', () => {
 
 test("a session's streams end when it expires, and a person's oldest session makes room", () => {
   vi.useFakeTimers();
-  const sessions = new Sessions();
+  const sessions = new LoginSessions();
   const other = sessions.begin({ name: 'vic' }, 2000);
   const ids = Array.from({ length: 21 }, () => sessions.begin({ name: 'ada' }, 1000));
   expect(ids.map((id) => sessions.find(id) !== null)).toEqual([false, ...Array(20).fill(true)]);

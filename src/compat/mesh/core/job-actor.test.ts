@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, Outcome } from '../../../core/ports/index.ts';
+import type { Activity, Context, Effects, ActivityOutcome } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { type Job, JobActor } from './job-actor.ts';
 
@@ -109,7 +109,7 @@ describe('jobs', () => {
     const kept = [...records].map(([key, value]) => ({ table: key.split('/')[0]!, key, version: 1, value }));
     again.load(kept, NOON, out);
     actor = again;
-    const outcome: Outcome = { status: 'unknown', detail: '' };
+    const outcome: ActivityOutcome = { status: 'unknown', detail: '' };
     actor.handle({ kind: 'activity', key: 'job/1', fence: 1, attempt: 1, outcome }, at(NOON + 1), out);
     expect(job(1)).toMatchObject({ state: 'failed', answer: expect.stringContaining('stopped while the job was running') });
     // From a backup nobody brings an outcome.

@@ -9,7 +9,7 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { isOnCall, nextOnCall } from './on-call.ts';
 
@@ -232,14 +232,14 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   }
 
   /** Handles the outcome of a notification. A failure is recorded in the job, so that it is visible. */
-  #onNotified(key: string, outcome: Outcome, out: Effects): void {
+  #onNotified(key: string, outcome: ActivityOutcome, out: Effects): void {
     const [, number, person] = key.split('/') as [string, string, string];
     const job = this.#jobs.get(Number(number));
     const { ok, answer } = outcome.status === 'done' ? (outcome.value as JobResult) : { ok: false, answer: outcome.status };
     if (!ok && job?.state === 'asked') this.#put({ ...job, answer: `could not notify ${person}: ${answer.slice(0, 500)}` }, out);
   }
 
-  #onProgramEnded(job: Job | undefined, outcome: Outcome, now: Millis, out: Effects): void {
+  #onProgramEnded(job: Job | undefined, outcome: ActivityOutcome, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
     const by = `agent/${job.agent}`;
     switch (outcome.status) {

@@ -20,7 +20,7 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import { TimingWheel } from '../../../core/structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { type AnswerBatch, answerDigest, type Refusal, errorToConflict } from './answers.ts';
+import { type AnswerBatch, answerDigest, type AgentRefusal, errorToConflict } from './answers.ts';
 import {
   buildsOn,
   contextText,
@@ -139,7 +139,7 @@ interface Table {
     readonly waitUs: number;
     readonly serviceUs: number;
     readonly answer: string;
-    readonly conflict: Refusal | null;
+    readonly conflict: AgentRefusal | null;
   }[];
   late: number[];
 }
@@ -437,7 +437,7 @@ export class AgentRows {
     const { module, say } = this.#options;
     const { operation, verb, payload, told, to } = table;
     const agent = table.agent[row]!;
-    const finish = (answer: string, conflict: Refusal | null): void => {
+    const finish = (answer: string, conflict: AgentRefusal | null): void => {
       this.#finishJob(job, answer, conflict);
       this.#scheduleSlice();
     };
@@ -466,7 +466,7 @@ export class AgentRows {
   }
 
   /** Ends a job and marks its row as ready. `answer` is null for synthetic work, and `conflict` is set if the call failed. */
-  #finishJob(job: number, answer: string | null, conflict: Refusal | null): void {
+  #finishJob(job: number, answer: string | null, conflict: AgentRefusal | null): void {
     const table = this.#jobTable[job]!;
     const row = this.#jobRow[job]!;
     const since = this.#jobSince[job]!;
@@ -484,7 +484,7 @@ export class AgentRows {
     this.#scheduleReport(table);
   }
 
-  #markReady(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refusal | null): void {
+  #markReady(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: AgentRefusal | null): void {
     this.depth[table.agent[row]!]! -= 1;
     table.ready.push({ row, waitUs, serviceUs, answer, conflict });
     if (conflict !== null) table.state[row] = CONFLICT_REPORTED;

@@ -16,7 +16,7 @@ export interface AnswerBatch {
 }
 
 /** Why an agent could not do what it was asked. */
-export type Refusal = Omit<mesh.Conflict, 'agent' | 'context'>;
+export type AgentRefusal = Omit<mesh.Conflict, 'agent' | 'context'>;
 
 /** Encodes a string or `{ text }` as it is, `null` and `undefined` as no answer, and anything else as JSON. */
 export function encodeAnswer(value: unknown): string {
@@ -45,7 +45,7 @@ export function answerDigest(answer: string): string {
   return `${answer.slice(0, mesh.ANSWER_MAX - 20).toWellFormed()}… ${hash('sha256', answer).slice(0, 16)}`;
 }
 
-export function errorToConflict(error: unknown, text: string): Refusal {
+export function errorToConflict(error: unknown, text: string): AgentRefusal {
   return { type: 'DATA_CONTRADICTION', extent: 1, expected: excerpt(text), received: excerpt(errorMessage(error)) };
 }
 

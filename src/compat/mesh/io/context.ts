@@ -3,7 +3,7 @@
  * the same history, so a missed broadcast shows up as a mismatch. The hash is not cryptographic; the ledger is the proof of what
  * happened. This file also decodes the payloads of operations.
  */
-import type { Refusal } from './answers.ts';
+import type { AgentRefusal } from './answers.ts';
 
 /**
  * The payload of a new broadcast: its text and the context that it builds on. An agent with another context reports a conflict.
@@ -73,7 +73,7 @@ export function buildsOn(broadcast: DecodedBroadcast, context: number): boolean 
   return context === broadcast.context || (broadcast.leftOut > 0 && context === 0);
 }
 
-export function divergenceConflict(broadcast: DecodedBroadcast, context: number): Refusal {
+export function divergenceConflict(broadcast: DecodedBroadcast, context: number): AgentRefusal {
   return { type: 'CONTEXT_DIVERGENCE', extent: 1, expected: contextText(broadcast.context), received: contextText(context) };
 }
 

@@ -20,7 +20,7 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { type AnswerBatch, encodeAnswer, type Refusal, errorToConflict } from './answers.ts';
+import { type AnswerBatch, encodeAnswer, type AgentRefusal, errorToConflict } from './answers.ts';
 import { buildsOn, divergenceConflict, payloadFields, type DecodedBroadcast, decodeBroadcast, payloadText } from './context.ts';
 import { type CallRequest, Cancelled, type ModuleCalls } from './module-calls.ts';
 import { decodeRuns, chunks, conflictReports, REPORTED_AT_ONCE, type HostReport, TICK_MS } from './reports.ts';
@@ -47,7 +47,7 @@ export interface TwoPhaseOptions {
   readonly onAnswers: (batch: AnswerBatch) => void;
 }
 
-type Outcome = 'committed' | 'failed' | 'aborted' | 'missed' | 'refused';
+type PartOutcome = 'committed' | 'failed' | 'aborted' | 'missed' | 'refused';
 
 /** One agent's part in an operation. */
 interface Part extends CallRequest {
@@ -55,7 +55,7 @@ interface Part extends CallRequest {
   /** When the instruction arrived. `forwardUs` is how long it took to arrive, in microseconds. */
   readonly heardAt: number;
   readonly forwardUs: number;
-  state: 'preparing' | 'prepared' | 'ending' | Outcome;
+  state: 'preparing' | 'prepared' | 'ending' | PartOutcome;
   /** What the module's `prepare` returned, which is passed to `commit` or `abort`. */
   prepared: unknown;
   /** When `commit` was called, in microseconds after T. */
@@ -211,7 +211,7 @@ export class TwoPhase {
     if (part.state !== 'preparing') return;
     if (action.stage === 'closed' || now() >= this.#closesAt(action) || this.#isStopped(agent)) return this.#end(part, 'missed');
     const since = now();
-    const reportPrepared = (refusal: Refusal | null): void => {
+    const reportPrepared = (refusal: AgentRefusal | null): void => {
       const waitUs = Math.max(0, Math.round((since - part.heardAt) * 1_000));
       action.ready.push({ part, waitUs, serviceUs: Math.round((now() - since) * 1_000) });
       this.#reportSoon(action);
@@ -331,12 +331,12 @@ export class TwoPhase {
     return alive[agent] === 0 || held[agent] !== 0;
   }
 
-  #addConflict({ action, agent }: Part, refusal: Refusal): void {
+  #addConflict({ action, agent }: Part, refusal: AgentRefusal): void {
     action.conflicts.push({ agent, context: this.#options.columns.context[agent]!, ...refusal });
     this.#reportSoon(action);
   }
 
-  #end(part: Part, outcome: Outcome, answer = ''): void {
+  #end(part: Part, outcome: PartOutcome, answer = ''): void {
     const { action, agent } = part;
     const { depth } = this.#options.columns;
     part.state = outcome;
@@ -413,7 +413,8 @@ export class TwoPhase {
     parts: readonly Part[],
     more: Partial<mesh.Committed> = {},
   ): void {
-    const agentsWith = (outcome: Outcome): number[] => parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
+    const agentsWith = (outcome: PartOutcome): number[] =>
+      parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
     const data: mesh.Committed = {
       operation,
       epoch,

@@ -75,7 +75,7 @@ export interface WindowRules<E, N extends string = string> {
 type Window = WindowState[string];
 type Events = Window['events'];
 /** A rule's updated events and value. `holds` is true if its condition is met, regardless of the cooldown. */
-type Outcome = { readonly events: Events; readonly value: number | null; readonly holds: boolean };
+type RuleEvaluation = { readonly events: Events; readonly value: number | null; readonly holds: boolean };
 
 /**
  * Defines named rules over a stream of events. The state keeps only times and numbers, not the events.
@@ -126,7 +126,14 @@ function isSequence<E>(rule: AggregateRule<E> | SequenceRule<E>): rule is Sequen
 }
 
 /** Adds an event to the window of an aggregate rule, and evaluates the rule. */
-function updateAggregate<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E, atMs: number, now: number): Outcome {
+function updateAggregate<E>(
+  name: string,
+  rule: AggregateRule<E>,
+  recent: Events,
+  event: E,
+  atMs: number,
+  now: number,
+): RuleEvaluation {
   const { aggregate, withinMs = Infinity, last = Infinity, minEvents = 0, above = Infinity, below = -Infinity } = rule;
   let events = recent;
   if (now - atMs < withinMs && (rule.where === undefined || rule.where(event))) {
@@ -148,7 +155,7 @@ function updateAggregate<E>(name: string, rule: AggregateRule<E>, recent: Events
  * Advances a sequence rule by one event. For such a rule, the stored pairs are partial matches: a start time and the number of
  * steps matched. If two matches have equally many steps, only the one that started later is kept, since it expires last.
  */
-function advanceSequence<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): Outcome {
+function advanceSequence<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): RuleEvaluation {
   const starts = new Map(partial.map(([start, steps]) => [steps!, start!]));
   if (now - atMs < rule.withinMs)
     for (const [start, steps] of [[atMs, 0], ...partial] as [number, number][])

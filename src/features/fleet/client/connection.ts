@@ -14,7 +14,7 @@ import { findDirectCall } from '../../../platform/direct-commands.ts';
 import { unlessAborted } from './abort.ts';
 import { readRecord, recordPath, recordPaths } from '../cluster/node-record.ts';
 import { partitionDirectory } from '../names.ts';
-import type { Outcome } from '../partition/requests.ts';
+import type { PartitionReply } from '../partition/requests.ts';
 import { askSocket } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
@@ -100,7 +100,7 @@ export class FleetConnection {
   }
 
   /** Like `request`, but returns the fleet's error instead of rejecting with it. */
-  async outcome(request: FleetRequest, signal?: AbortSignal): Promise<Outcome> {
+  async outcome(request: FleetRequest, signal?: AbortSignal): Promise<PartitionReply> {
     // Choose the concurrency limit by how long the request may block:
     // - `streams` for a read of streams, which has a `poll` field.
     // - `waiting` for a request with `wait` set, or with one of the listed operations. A mesh request names its operation in

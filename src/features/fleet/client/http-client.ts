@@ -74,7 +74,7 @@ export interface HttpClient<C extends Contract = Contract>
   memories(query?: MemoryQuery): Promise<MemoryPage>;
 }
 
-interface Outcome {
+interface ResultResponse {
   readonly id: MessageId<never>;
   readonly state: string;
   readonly result: never;
@@ -148,7 +148,7 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
       const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
       // The server uses `defaultKey` if the message has no other idempotency key, so that a retried request is not sent twice.
       const body = { ...rest, contract, data: copyJson(data, contract), defaultKey: randomKey() };
-      const { id } = await http.json<Outcome>({
+      const { id } = await http.json<ResultResponse>({
         path: `${base}/messages`,
         body,
         headers: { ...keyHeader(key), traceparent, tracestate },
@@ -160,7 +160,11 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
       for (const deadline = Date.now() + timeoutMs; ;) {
         const wait = Math.max(0, Math.min(WAIT_SECONDS, (deadline - Date.now()) / 1000));
         // oxlint-disable-next-line no-await-in-loop -- a long poll
-        const { state, result, error } = await http.json<Outcome>({ path: messagePath(id, '/result'), query: { wait }, signal });
+        const { state, result, error } = await http.json<ResultResponse>({
+          path: messagePath(id, '/result'),
+          query: { wait },
+          signal,
+        });
         if (state === 'completed') return result;
         if (error !== undefined) throw messageFailureError(state, error.message, error.reason);
         if (!(Date.now() < deadline)) throw new TimeoutError(`message ${id} has not ended within ${timeoutMs} ms`);

@@ -14,7 +14,7 @@ import {
   type StreamCursor,
   type StreamPage,
 } from '../../flow/message-access.ts';
-import { takeBatch, isTransientPartitionError, type Outcome } from '../partition/requests.ts';
+import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
@@ -24,7 +24,7 @@ const POLLS_MAX = 3;
  * The answer to a poll. Each `page` has the next events of one stream, and `index` says which of the request's cursors it belongs
  * to.
  */
-type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
+type Pages = (readonly [index: number, page: PartitionReply<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
 
@@ -92,7 +92,7 @@ interface Read {
   readonly cursor: StreamCursor;
   readonly stop: StopToken;
   readonly waiters: Set<() => void>;
-  outcome: Outcome<StreamPage> | { readonly thrown: unknown } | null;
+  outcome: PartitionReply<StreamPage> | { readonly thrown: unknown } | null;
 }
 
 /** The client's side: batches the reads of all streams into at most `POLLS_MAX` concurrent long polls. */

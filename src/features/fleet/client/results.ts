@@ -8,14 +8,14 @@ import type { Flow } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import { REQUEST_ENDED, withTimeLimit } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
-import { takeBatch, isTransientPartitionError, type Outcome } from '../partition/requests.ts';
+import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
 const POLLS_MAX = 4;
 const IDS_MAX = 1_000;
 
-type Ended = (readonly [id: string, outcome: Outcome])[];
+type Ended = (readonly [id: string, outcome: PartitionReply])[];
 
 /**
  * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
@@ -63,7 +63,7 @@ export async function endedResults(
 /** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. On a direct connection, each caller waits by itself. */
 export class ResultWaiters {
   readonly #connection: FleetConnection;
-  readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
+  readonly #waiters = new Map<string, Set<PromiseWithResolvers<PartitionReply | null>>>();
   readonly #queuedIds = new Set<string>();
   #polls = 0;
 
@@ -72,14 +72,14 @@ export class ResultWaiters {
   }
 
   /** Returns the outcome of a message, or null if it has not ended after `waitMs`. */
-  async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
-    const wait = (): Promise<Outcome | null> =>
+  async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
+    const wait = (): Promise<PartitionReply | null> =>
       this.#connection.isDirect ? this.#awaitAlone(id, waitMs, signal) : this.#await(id, waitMs, signal);
     const awaited = waitMs > 0 && !signal.aborted ? await wait() : null;
     return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
   }
 
-  async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+  async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
     try {
       return await withTimeLimit(
         waitMs,
@@ -93,8 +93,8 @@ export class ResultWaiters {
     }
   }
 
-  async #await(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
-    const waiter = Promise.withResolvers<Outcome | null>();
+  async #await(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
+    const waiter = Promise.withResolvers<PartitionReply | null>();
     const giveUp = (): void => waiter.resolve(null);
     const timer = setTimeout(giveUp, waitMs);
     signal.addEventListener('abort', giveUp);
@@ -117,7 +117,7 @@ export class ResultWaiters {
     const ids = [...this.#queuedIds].slice(0, IDS_MAX);
     for (const id of ids) this.#queuedIds.delete(id);
     this.#polls += 1;
-    let ended = new Map<string, Outcome>();
+    let ended = new Map<string, PartitionReply>();
     try {
       ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
       for (const id of ids)

@@ -42,7 +42,7 @@ export interface HolderOptions {
 }
 
 /** Why this node does not accept a host for now. `at` is a `performance.now()` time. */
-interface Refusal {
+interface HostRejection {
   readonly kind: 'refused' | 'failed';
   readonly error: unknown;
   readonly at: number;
@@ -54,7 +54,7 @@ export class PartitionHolder {
   readonly #tenancyOptions: TenancyOptions;
   readonly #hosts = new Map<string, LeasedHost>();
   readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
-  readonly #refusals = new Map<string, Refusal>();
+  readonly #refusals = new Map<string, HostRejection>();
   #unplaced = new Map<string, string>();
   #noTakeoverUntil = 0;
   #isLeaving = false;

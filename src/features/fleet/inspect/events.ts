@@ -10,7 +10,7 @@
  */
 import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
-import type { Outcome } from '../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../../flow/core/index.ts';
 import {
@@ -397,7 +397,7 @@ function splitItemKey(item: string): Pick<TimelineEvent, 'agent' | 'message'> {
   return { agent: item.slice(0, -33), message: item.slice(-32) };
 }
 
-function describeOutcome(outcome: Outcome): {
+function describeOutcome(outcome: ActivityOutcome): {
   readonly status: string;
   readonly detail?: string;
   readonly result?: Json | undefined;

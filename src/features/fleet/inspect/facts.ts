@@ -10,7 +10,7 @@
 import { boundedKey, isId, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
-import { handlerRequests, type LedgerEntry, type Outcome } from '../../../core/ports/index.ts';
+import { handlerRequests, type LedgerEntry, type ActivityOutcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
@@ -79,7 +79,7 @@ export class Facts {
   /** Ledger entries. They may include entries about other messages. */
   readonly entries: Map<string, EntryFact> = new Map();
   /** The outcomes of handler runs, keyed by commit and item; see `commitScopedKey`. */
-  readonly outcomes: Map<string, Outcome> = new Map();
+  readonly outcomes: Map<string, ActivityOutcome> = new Map();
   /** The keys of all dead letters that these messages ever became, each with its partition. */
   readonly letters: Map<string, PartitionReader> = new Map();
   /** By the key of a dead letter: the message that a retry of it resumes. */

@@ -16,7 +16,7 @@ import type { MeshMember } from './types.ts';
 // The terms of a rank for a task, from the weakest to the strongest. The latency class adds 0 to 5, and chance less than 1.
 const [CANDIDATE, BUSY, TRIPPED, UNRANKED, PERSON] = [10, 10_000, 1e10, 1e11, 1e12];
 
-type Refusal = NonNullable<GatherTarget['refusal']>;
+type TargetRefusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
   Partial<Pick<MeshMember, 'sector' | 'cluster'>>;
 
@@ -72,7 +72,7 @@ export async function chooseJoined(
   const matching = (await joined.list(request.type, {})).filter(isChosen(choice));
   if (matching.length === 0) return [];
   const veto = await source.createVeto(memberTask(request));
-  const findRefusal = ({ name, state, breaker, role }: MeshMember): Refusal | undefined => {
+  const findRefusal = ({ name, state, breaker, role }: MeshMember): TargetRefusal | undefined => {
     if (state !== 'up') return { code: 'no-members', reason: 'it is quarantined' };
     if (request.admission !== undefined && breaker !== 'closed' && !(breaker === 'half-open' && role === 'lead'))
       return { code: 'no-members', reason: 'its circuit breaker is open' };
@@ -170,11 +170,11 @@ function addLoad({ loads, ended }: ChoiceSource, name: string, load: number): vo
   });
 }
 
-function refusedTarget({ name, node }: Pick<GatherTarget, 'name' | 'node'>, refusal: Refusal): GatherTarget {
+function refusedTarget({ name, node }: Pick<GatherTarget, 'name' | 'node'>, refusal: TargetRefusal): GatherTarget {
   return { name, node, idempotent: false, rank: 0, refusal, call: () => Promise.reject(new Error(refusal.reason)) };
 }
 
-function denial(reason: string | null): Refusal | undefined {
+function denial(reason: string | null): TargetRefusal | undefined {
   return reason === null ? undefined : { code: 'denied', reason };
 }
 

@@ -12,7 +12,7 @@ import type {
   PackedOutcome,
   PackedSession,
   Packing,
-  Runs,
+  RunLengths,
 } from './gather-wire.ts';
 
 /** A session with no more members than one cluster is not packed, and so keeps the exact order of its answers. */
@@ -65,7 +65,7 @@ export function unpackOutcomes(packed: readonly PackedOutcome[]): CallOutcome[] 
 }
 
 /** `numbers` must be strictly ascending. */
-export function toRuns(numbers: readonly number[]): Runs {
+export function toRuns(numbers: readonly number[]): RunLengths {
   const runs: number[] = [];
   let next = 0;
   for (const number of numbers) {
@@ -76,7 +76,7 @@ export function toRuns(numbers: readonly number[]): Runs {
   return runs;
 }
 
-export function fromRuns(runs: Runs): number[] {
+export function fromRuns(runs: RunLengths): number[] {
   const numbers: number[] = [];
   for (let i = 0, next = 0; i < runs.length; i += 2) {
     next += runs[i]!;

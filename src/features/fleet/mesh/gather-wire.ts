@@ -18,7 +18,7 @@ export interface Packing {
 }
 
 /** Ascending numbers, as the lengths of alternating runs of absent and present ones. `[3, 2, 1, 1]` stands for 3, 4 and 6. */
-export type Runs = readonly number[];
+export type RunLengths = readonly number[];
 
 export type SessionRequest =
   /**
@@ -26,7 +26,7 @@ export type SessionRequest =
    */
   | { readonly do: 'call'; readonly first: number; readonly calls: readonly number[]; readonly aborts: readonly number[] }
   /** The same in a packed session. */
-  | { readonly do: 'call'; readonly first: number; readonly runs: Runs; readonly aborts: readonly number[] }
+  | { readonly do: 'call'; readonly first: number; readonly runs: RunLengths; readonly aborts: readonly number[] }
   /** Long-polls for the outcomes after the first `after`. It answers as soon as there is one, or after a short timeout. */
   | { readonly do: 'read'; readonly after: number; readonly isPacked?: boolean }
   /** `invalid` has the indexes of the members whose answers violate the caller's contract. */
@@ -62,7 +62,7 @@ type Reply = { readonly value: unknown } | { readonly error: string };
 export type CallOutcome = { readonly call: number } & Reply;
 
 /** An answer or an error, with all the calls that had it. */
-export type PackedOutcome = { readonly calls: Runs } & Reply;
+export type PackedOutcome = { readonly calls: RunLengths } & Reply;
 
 /** Sends a request, and repeats it until it is answered or the other side is gone. */
 export type GatherExchange = (request: GatherWireRequest, signal: AbortSignal) => Promise<unknown>;

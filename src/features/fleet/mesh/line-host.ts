@@ -27,7 +27,7 @@ import { VetoWatch } from './veto-watch.ts';
 const POOLED_MEMBERS_MAX = 5;
 
 /** The state of one execution of a coordinated action. `vetoes` maps a member's name to the reason why it may not act. */
-interface Run {
+interface ActionProgress {
   /** The last step that the client was instructed to take, for each member that has not finished. */
   readonly told: Map<string, 'prepare' | 'commit'>;
   readonly vetoes: Map<string, string>;
@@ -44,7 +44,7 @@ export class LineHost {
   readonly #remote: RemoteSession | null;
   readonly #signing: SignedConnection;
   readonly #names = new Set<string>();
-  readonly #runs = new Map<string, Run>();
+  readonly #runs = new Map<string, ActionProgress>();
 
   constructor(
     sector: Sector,

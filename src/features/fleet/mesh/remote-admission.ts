@@ -13,7 +13,7 @@ import type { JoinLine } from './member-lines.ts';
 /** How long a new connection may be without both a valid token and an enrolled key. */
 const PROOF_MS = 10_000;
 
-export interface Refusal {
+export interface JoinRefusal {
   readonly code: string;
   readonly message: string;
 }
@@ -35,7 +35,7 @@ export class Admission {
   readonly #tokenHash: string;
   readonly #state: KeyState;
   readonly #proveBy = Date.now() + PROOF_MS;
-  #tokenRefusal: Refusal | null = null;
+  #tokenRefusal: JoinRefusal | null = null;
   /** Null before the first join. */
   #hasJoinedWithKey: boolean | null = null;
 
@@ -49,7 +49,7 @@ export class Admission {
     registry: KeyRegistry,
     { token, keys = [] }: Credentials,
     { grant }: MemberTokenCheck,
-  ): Promise<Admission | Refusal> {
+  ): Promise<Admission | JoinRefusal> {
     if (typeof grant !== 'string') return new Admission(registry.state, grant, hashToken(token));
     await registry.refresh(); // another node may just have enrolled the key
     const enrolment = registry.state.findEnrolment(token, keys);
@@ -66,7 +66,7 @@ export class Admission {
   }
 
   /** Why the connection has to end now, or null. */
-  refusal(): Refusal | null {
+  refusal(): JoinRefusal | null {
     const { id, grantExpiresAt = Infinity } = this.grant;
     if (this.#state.revokedAt(id) !== null) return { code: 'unauthenticated', message: `the token is revoked: its id is ${id}` };
     if (Date.now() >= grantExpiresAt) return { code: 'token-expired', message: 'the token and its grant have expired' };
@@ -81,7 +81,7 @@ export class Admission {
   }
 
   /** Returns what to store with the key, or why the members may not join. `key` is null if the client has presented none. */
-  join(line: JoinLine, key: string | null): Enrolment | Refusal {
+  join(line: JoinLine, key: string | null): Enrolment | JoinRefusal {
     const { grant } = this;
     const refusal = this.#refuseToken();
     if (refusal !== null) {
@@ -100,7 +100,7 @@ export class Admission {
   }
 
   /** Why the token enrols no more keys, or null. */
-  #refuseToken(): Refusal | null {
+  #refuseToken(): JoinRefusal | null {
     return this.#tokenRefusal ?? (Date.now() >= this.grant.expiresAt ? REFUSALS.expired : null);
   }
 }

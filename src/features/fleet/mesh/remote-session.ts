@@ -10,7 +10,7 @@ import type { Enrolment } from '../keys/key-rows.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 import { Alarm } from './alarm.ts';
 import type { ClientLine, JoinLine, NodeLine, PingLine, SpendLine } from './member-lines.ts';
-import { Admission, type Credentials, type Refusal } from './remote-admission.ts';
+import { Admission, type Credentials, type JoinRefusal } from './remote-admission.ts';
 import type { NameHolder, RemoteMembers } from './remote-members.ts';
 import type { Sector } from './sector.ts';
 
@@ -127,7 +127,7 @@ export class RemoteSession implements NameHolder {
   }
 
   /** Returns whether there is a refusal, and the connection has ended. */
-  #refuse(refusal: Refusal | null): boolean {
+  #refuse(refusal: JoinRefusal | null): boolean {
     if (refusal !== null) this.#connection.end(refusal.code, refusal.message);
     return refusal !== null;
   }

@@ -55,13 +55,13 @@ export type PartitionRequest =
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
   | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
 
-export type Outcome<T = unknown> = { readonly value: T } | { readonly error: WireError };
+export type PartitionReply<T = unknown> = { readonly value: T } | { readonly error: WireError };
 
 /**
  * `pending` means that the request is still running, and `again` gives the reason why it cannot be served now. In both cases the
  * caller repeats it.
  */
-export type PartitionAnswer = Outcome | { readonly pending: true } | { readonly again: string };
+export type PartitionAnswer = PartitionReply | { readonly pending: true } | { readonly again: string };
 
 /** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
 export function takeBatch<T>(list: readonly T[], measure: (one: T) => number = (one) => JSON.stringify(one).length): T[] {

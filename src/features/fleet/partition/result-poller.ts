@@ -1,7 +1,7 @@
 /** Long-polls one partition of a clustered fleet for the results of its inputs, batching many ids into each request. */
 import type { PartitionLink } from './link.ts';
 import { decodeError } from '../client/wire.ts';
-import type { Outcome } from './requests.ts';
+import type { PartitionReply } from './requests.ts';
 
 const IDS_MAX = 256;
 
@@ -45,9 +45,9 @@ export class ResultPoller {
   }
 
   async #poll(ids: readonly string[]): Promise<void> {
-    let ended: ReadonlyMap<string, Outcome>;
+    let ended: ReadonlyMap<string, PartitionReply>;
     try {
-      ended = new Map(await this.#link.requestUntilAnswered<[string, Outcome][]>(this.#partition, { op: 'results', ids }));
+      ended = new Map(await this.#link.requestUntilAnswered<[string, PartitionReply][]>(this.#partition, { op: 'results', ids }));
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#take(id)) reject(error);
       return;

@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { FlowClient } from '../../flow/client.ts';
 import { decodeError, encodeError } from '../client/wire.ts';
-import { takeBatch, isTransientPartitionError, type Outcome } from './requests.ts';
+import { takeBatch, isTransientPartitionError, type PartitionReply } from './requests.ts';
 
 const POLL_MS = 1_000;
 const FORGET_MS = 30_000;
@@ -17,7 +17,7 @@ const FORGET_MS = 30_000;
 interface Watch {
   readonly stop: AbortController;
   readonly polls: Set<() => void>;
-  outcome: Outcome | null;
+  outcome: PartitionReply | null;
   isWanted: boolean;
 }
 
@@ -35,7 +35,7 @@ export class ResultWatch {
     this.#watch(id, sent);
   }
 
-  async collect(ids: readonly string[]): Promise<(readonly [id: string, outcome: Outcome])[]> {
+  async collect(ids: readonly string[]): Promise<(readonly [id: string, outcome: PartitionReply])[]> {
     const watches = ids.map((id) => this.#watch(id));
     if (watches.every(({ outcome }) => outcome === null)) {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -61,7 +61,7 @@ export class ResultWatch {
     const known = this.#watches.get(id);
     if (known !== undefined) return Object.assign(known, { isWanted: true });
     const watch: Watch = { stop: new AbortController(), polls: new Set(), outcome: null, isWanted: true };
-    const end = (outcome: Outcome): void => {
+    const end = (outcome: PartitionReply): void => {
       watch.outcome = outcome;
       for (const wake of watch.polls) wake();
     };

@@ -27,7 +27,7 @@ import { idempotencyKeyForName } from '../../flow/client.ts';
 import { userOfInput } from '../../flow/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
-import { takeBatch, type Outcome, type SentInput } from './requests.ts';
+import { takeBatch, type PartitionReply, type SentInput } from './requests.ts';
 
 const BATCH_MAX = 512;
 
@@ -222,7 +222,7 @@ export class Sender {
     closed.addEventListener('abort', onClosed);
     this.#inFlight.set(batch, retries);
     try {
-      const outcomes = await this.#link.requestUntilAnswered<Outcome<Receipt>[]>(partition, request, retries.signal);
+      const outcomes = await this.#link.requestUntilAnswered<PartitionReply<Receipt>[]>(partition, request, retries.signal);
       for (const [i, outcome] of outcomes.entries())
         if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
         else batch[i]!.resolve(outcome.value);

@@ -31,7 +31,13 @@ import { Jobs } from '../users/jobs.ts';
 import { askOpenPartition } from '../users/methods.ts';
 import { decodeError, encodeError } from '../client/wire.ts';
 import { receiveBlob } from './blob-transfer.ts';
-import { takeBatch, isTransientPartitionError, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
+import {
+  takeBatch,
+  isTransientPartitionError,
+  type PartitionReply,
+  type PartitionAnswer,
+  type PartitionRequest,
+} from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
 const ANSWER_MS = 2_000; // a slower request is answered with `pending`, well before the sender times out
@@ -164,10 +170,10 @@ export class PartitionServer {
     }
   }
 
-  async #send({ inputs, via }: Extract<PartitionRequest, { op: 'send' }>): Promise<Outcome<Receipt>[]> {
+  async #send({ inputs, via }: Extract<PartitionRequest, { op: 'send' }>): Promise<PartitionReply<Receipt>[]> {
     const { client } = this.#served;
     const outcomes = await Promise.all(
-      inputs.map((input): Promise<Outcome<Receipt>> => {
+      inputs.map((input): Promise<PartitionReply<Receipt>> => {
         const sent = client.submit(input);
         // The partition may give an input with a chosen id another id, in the namespace of its user.
         if (input.isCall === true && input.options?.name === undefined) this.#results.expect(input.id, sent);

@@ -1,5 +1,5 @@
 /**
- * `connectMember`: validates its options, and keeps one `Session` with some node open until the members leave. The files of this
+ * `connectMember`: validates its options, and keeps one `NodeConnection` with some node open until the members leave. The files of this
  * folder use only web-standard APIs.
  */
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kernel/errors.ts';
@@ -8,7 +8,7 @@ import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
 import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/join-options.ts';
 import { CommitLog } from './commit-log.ts';
-import { Session } from './session.ts';
+import { NodeConnection } from './session.ts';
 import { PendingSpend } from './pending-spend.ts';
 import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
 import { UpgradeProbe } from './upgrade-probe.ts';
@@ -78,7 +78,7 @@ class RemoteMember implements ConnectedMember {
   readonly #state: MemberState;
   readonly #urls: readonly string[];
   /** Includes disconnected sessions that still have work under their lease. */
-  readonly #sessions = new Set<Session>();
+  readonly #sessions = new Set<NodeConnection>();
   readonly #firstJoin = Promise.withResolvers<void>();
   readonly #probe = new UpgradeProbe();
   #hasJoined = false;
@@ -177,7 +177,7 @@ class RemoteMember implements ConnectedMember {
     const token = typeof source === 'function' ? await source() : source;
     await Promise.all([this.#state.key.reload(), this.#state.commits.reload()]);
     if (this.#hasLeft) return null;
-    const session = new Session(url, token, this.#state, onJoined);
+    const session = new NodeConnection(url, token, this.#state, onJoined);
     this.#sessions.add(session);
     void session.finished.then(() => this.#sessions.delete(session));
     const error = await session.disconnected;

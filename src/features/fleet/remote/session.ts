@@ -17,7 +17,7 @@ const MESSAGE_CHARS = 2 ** 20;
 const LEAVE_MS = 2_000;
 const NOT_OPENED = 'it cannot be reached, its certificate is not trusted, or it refuses this origin or WebSockets';
 
-export class Session {
+export class NodeConnection {
   isJoined = false;
   /** Whether the WebSocket has failed without opening. */
   wasRefused = false;

@@ -29,7 +29,7 @@ export interface MemberState {
 }
 
 /** One execution of an action on one connection. `at` is the target time on the node's clock. */
-interface Run extends Execution {
+interface ActionProgress extends Execution {
   readonly parts: Map<string, Part>;
   readonly timers: Set<ReturnType<typeof setTimeout>>;
   at: number | null;
@@ -57,7 +57,7 @@ export class Work {
   readonly #state: MemberState;
   readonly #lease: LeaseClock;
   readonly #send: (line: ClientLine) => void;
-  readonly #runs = new Map<string, Run>();
+  readonly #runs = new Map<string, ActionProgress>();
   readonly #calls = new Map<number, AbortController>();
   /** The calls of `commit` and `abort` that have not returned. */
   readonly #running = new Set<Promise<unknown>>();
@@ -105,7 +105,14 @@ export class Work {
   #prepare(line: Extract<NodeLine, { type: 'prepare' }>): void {
     const { id, contract: type, ticket = '', fleet = '' } = line;
     const { options, spending, commits } = this.#state;
-    const run: Run = this.#runs.get(line.run) ?? { fleet, run: line.run, id, parts: new Map(), timers: new Set(), at: line.at };
+    const run: ActionProgress = this.#runs.get(line.run) ?? {
+      fleet,
+      run: line.run,
+      id,
+      parts: new Map(),
+      timers: new Set(),
+      at: line.at,
+    };
     if (commits.isRepeat(run)) {
       for (const member of line.members) this.#send({ type: 'failed', run: run.run, member, error: repeatMessage(id) });
       return;
@@ -128,7 +135,7 @@ export class Work {
     }
   }
 
-  async #callPrepare(run: Run, part: Part, payload: () => unknown): Promise<void> {
+  async #callPrepare(run: ActionProgress, part: Part, payload: () => unknown): Promise<void> {
     const about = { run: run.run, member: part.ctx.member };
     try {
       part.payload = payload();
@@ -142,7 +149,7 @@ export class Work {
     this.#report(run, { type: 'prepared', ...about });
   }
 
-  #arm(run: Run, parts: readonly Part[], at: number): void {
+  #arm(run: ActionProgress, parts: readonly Part[], at: number): void {
     run.at = at;
     const armed = parts.filter(({ state }) => state === 'prepared');
     if (this.#lease.nodeTime() > at) {
@@ -174,7 +181,7 @@ export class Work {
   }
 
   /** The loop does as little as it can, because each step delays the members after it. */
-  #commitAll(run: Run, parts: readonly Part[]): void {
+  #commitAll(run: ActionProgress, parts: readonly Part[]): void {
     const { options } = this.#state;
     const offsetMs = this.#lease.nodeTime() - performance.now();
     const calls: CommitCall[] = [];
@@ -200,7 +207,7 @@ export class Work {
     this.#track(quiet.then(() => Promise.all(calls.map((call) => this.#reportCommit(run, call)))));
   }
 
-  async #reportCommit(run: Run, { part, at, failure: outcome }: CommitCall): Promise<void> {
+  async #reportCommit(run: ActionProgress, { part, at, failure: outcome }: CommitCall): Promise<void> {
     const failure = await outcome;
     const about = { run: run.run, member: part.ctx.member, at };
     if (failure === null) this.#finish(run, part, { type: 'committed', ...about });
@@ -208,7 +215,7 @@ export class Work {
   }
 
   /** Does nothing if the member has begun to commit. */
-  #abort(run: Run, part: Part, type: 'aborted' | 'missed' | 'failed', reason: string): void {
+  #abort(run: ActionProgress, part: Part, type: 'aborted' | 'missed' | 'failed', reason: string): void {
     const { state } = part;
     if (state === 'committing' || state === 'ended') return;
     const about = { run: run.run, member: part.ctx.member };
@@ -233,7 +240,7 @@ export class Work {
     void call.then(() => this.#running.delete(call));
   }
 
-  #finish(run: Run, part: Part, line: ReportLine): void {
+  #finish(run: ActionProgress, part: Part, line: ReportLine): void {
     part.state = 'ended';
     run.parts.delete(line.member);
     this.#report(run, line);
@@ -243,7 +250,7 @@ export class Work {
   }
 
   /** A vote or an outcome follows the confirmation of its cost, so that an exceeded budget aborts the action. */
-  #report({ id }: Run, line: ReportLine): void {
+  #report({ id }: ActionProgress, line: ReportLine): void {
     const pending = this.#state.spending.pending(id);
     if (pending === null) this.#send(line);
     else this.#track(pending.then(() => this.#send(line)));

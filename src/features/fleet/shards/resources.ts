@@ -6,10 +6,10 @@ import type { InstanceOptions, ShardInstance } from './instance-types.ts';
 
 const START_MS_MAX = 600_000; // also without a time limit, because closing waits for a start
 
-export type Run = (payload: AgentPayload, io: RunIo, flow?: FlowServices) => Promise<RunOutcome>;
+export type InvokeHandler = (payload: AgentPayload, io: RunIo, flow?: FlowServices) => Promise<RunOutcome>;
 
 /** Sets `ctx.instance`. An outer wrapper overrides an inner one. */
-export function withInstance(run: Agent['run'], instance: ShardInstance): Run {
+export function withInstance(run: Agent['run'], instance: ShardInstance): InvokeHandler {
   const extend =
     (others: FlowServices['extendContext']): NonNullable<FlowServices['extendContext']> =>
     (...args) => {

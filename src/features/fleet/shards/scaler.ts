@@ -10,7 +10,7 @@ import type { FleetServices } from '../types.ts';
 import { INCIDENT_AGENT, incidentAgent } from './incidents.ts';
 import type { InstanceOptions, ScaleRequest } from './instance-types.ts';
 import { Pool } from './pool.ts';
-import { Resources, type Run, withInstance } from './resources.ts';
+import { Resources, type InvokeHandler, withInstance } from './resources.ts';
 import type { ScalingRules } from './scaling.ts';
 import type { Scaling, ShardAgent } from './types.ts';
 
@@ -78,7 +78,7 @@ function inactiveScaler({ plan }: Agent): Agent {
 
 function pooledShard(shard: ScaledShard, resources: Resources): Agent {
   const { plan, scaling } = shard;
-  const run: Run = async (payload, io, flow) => {
+  const run: InvokeHandler = async (payload, io, flow) => {
     // A replay runs no steps, so it starts no resource.
     if (flow === undefined)
       return withInstance(shard.run, { name: payload.instance ?? plan.name, resource: undefined })(payload, io);

@@ -3,7 +3,7 @@
  * virtual time.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../../core/ports/index.ts';
+import type { Activities, ActivityRequest, ActivityOutcome } from '../../../core/ports/index.ts';
 import { errorToOutcome } from '../../../runtime/embedded/activities.ts';
 import type { FlowEngine } from '../../flow/description.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -13,7 +13,7 @@ export class HandlerActivities implements Activities {
   readonly #table: FlowEngine['activities'];
   readonly #now: () => Millis;
   /** A function that ends each running handler. Called with null, it reports no outcome. */
-  readonly #running = new Map<string, (outcome: Outcome | null) => void>();
+  readonly #running = new Map<string, (outcome: ActivityOutcome | null) => void>();
 
   constructor(scheduler: Scheduler, table: FlowEngine['activities'], now: () => Millis) {
     this.#scheduler = scheduler;
@@ -25,11 +25,14 @@ export class HandlerActivities implements Activities {
    * Starts a handler from `#table`. The first of its result, its deadline and its cancellation calls `end`, and later calls are
    * ignored. The handler can call `renew` to set a new deadline. `fence` is the attempt's fencing token.
    */
-  start({ name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest, done: (outcome: Outcome) => void): void {
+  start(
+    { name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest,
+    done: (outcome: ActivityOutcome) => void,
+  ): void {
     const { timeline } = this.#scheduler;
     const id = `${room}/${key}/${fence}`;
     const abort = new AbortController();
-    const timedOut: Outcome = { status: 'timed-out', detail: `${name} of ${key} did not finish by its deadline` };
+    const timedOut: ActivityOutcome = { status: 'timed-out', detail: `${name} of ${key} did not finish by its deadline` };
     const arm = (ms: number): { cancel(): void } | null =>
       ms === Infinity ? null : timeline.after(Math.max(1, ms), () => end(timedOut));
     let timer = arm((deadline ?? Infinity) - this.#now());
@@ -37,7 +40,7 @@ export class HandlerActivities implements Activities {
       timer?.cancel();
       if (this.#running.get(id) === end) timer = arm(ms);
     };
-    const end = (outcome: Outcome | null): void => {
+    const end = (outcome: ActivityOutcome | null): void => {
       if (this.#running.get(id) !== end) return;
       this.#running.delete(id);
       timer?.cancel();

@@ -1,6 +1,6 @@
 /** Publishes outputs to a subject of a NATS JetStream stream. */
 import { connect } from './jetstream.ts';
-import type { JetStreamTopic, Publish, Session } from './types.ts';
+import type { JetStreamTopic, Publish, TopicConnection } from './types.ts';
 
 // The server's `err_code` values.
 const MESSAGE_TOO_LARGE = 10_054;
@@ -10,7 +10,7 @@ const HEADER_BYTES_MAX = 1_024;
 
 export async function jetStreamPublisher(
   sink: JetStreamTopic,
-  session: Pick<Session, 'name' | 'defer' | 'fail'>,
+  session: Pick<TopicConnection, 'name' | 'defer' | 'fail'>,
 ): Promise<Publish> {
   const { client, stream } = await connect(sink, session);
   const [transport, { JetStreamApiError }] = await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);

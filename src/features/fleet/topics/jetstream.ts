@@ -1,10 +1,10 @@
 /** Connects a source or sink to NATS, and finds the JetStream stream of its subject. */
 import { NatsClient } from '../../../runtime/nats/index.ts';
-import type { JetStreamTopic, Session } from './types.ts';
+import type { JetStreamTopic, TopicConnection } from './types.ts';
 
 export async function connect(
   { nats, subject }: JetStreamTopic,
-  session: Pick<Session, 'defer' | 'fail'>,
+  session: Pick<TopicConnection, 'defer' | 'fail'>,
 ): Promise<{ client: NatsClient; stream: string }> {
   const client = await NatsClient.open(nats);
   session.defer(() => client.close());

@@ -1,6 +1,6 @@
 /** Publishes outputs to a Kafka topic. */
 import { clientOptions, loadKafka } from './kafka.ts';
-import type { KafkaTopic, Outcomes, Partitioner, Publish, Session, SinkRecord } from './types.ts';
+import type { KafkaTopic, Outcomes, Partitioner, Publish, TopicConnection, SinkRecord } from './types.ts';
 
 const PRODUCE_BYTES_MAX = 500_000; // a broker accepts batches of 1 MB by default
 /** The error codes that blame the records. All others, such as for a missing topic or permission, apply to any record. */
@@ -8,7 +8,7 @@ const REFUSALS = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD'
 
 export async function kafkaPublisher(
   sink: KafkaTopic,
-  session: Pick<Session, 'name' | 'defer'>,
+  session: Pick<TopicConnection, 'name' | 'defer'>,
   partitioner: Partitioner,
 ): Promise<Publish> {
   const { Producer, stringSerializers, compatibilityPartitioner, defaultPartitioner, findErrorBy } = await loadKafka();

@@ -17,7 +17,7 @@ import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
 import { RefusedOutput, type RefusedOutputData } from './refused-output.ts';
 import type { ConnectionContext } from './transfer.ts';
-import type { Partitioner, Publish, Session, Sink, SinkRecord } from './types.ts';
+import type { Partitioner, Publish, TopicConnection, Sink, SinkRecord } from './types.ts';
 
 /** A sink, across its connections. */
 export class SinkRunner {
@@ -143,7 +143,7 @@ export async function republish(
 
 function openPublisher(
   sink: Sink,
-  session: Pick<Session, 'name' | 'defer' | 'fail'>,
+  session: Pick<TopicConnection, 'name' | 'defer' | 'fail'>,
   partitioner: Partitioner = 'kafka',
 ): Promise<Publish> {
   return 'kafka' in sink ? kafkaPublisher(sink, session, partitioner) : jetStreamPublisher(sink, session);

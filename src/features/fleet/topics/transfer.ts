@@ -1,9 +1,9 @@
 /** The context of one connection of a source or sink. */
 import type { BackendContext, StartedFleet } from '../backend.ts';
-import type { Session } from './types.ts';
+import type { TopicConnection } from './types.ts';
 
 /** `how` has the options with which the fleet was opened. */
-export interface ConnectionContext extends Session, Pick<BackendContext, 'definition' | 'how'> {
+export interface ConnectionContext extends TopicConnection, Pick<BackendContext, 'definition' | 'how'> {
   readonly label: string;
   readonly fleet: StartedFleet;
   readonly warn: (detail: string) => void;

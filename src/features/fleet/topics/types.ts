@@ -117,7 +117,7 @@ export interface TopicRecord {
 }
 
 /** One connection of a source or sink. After an error it is replaced, and continues at the stored position. */
-export interface Session {
+export interface TopicConnection {
   readonly name: string;
   readonly signal: AbortSignal;
   readonly onHealthy: () => void;

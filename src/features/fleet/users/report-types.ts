@@ -10,10 +10,10 @@ export interface UserReport {
     readonly type: string;
     readonly data: Json;
     /** What the handlers computed or received on the way. */
-    readonly steps?: readonly (Outcome & { readonly name: string })[];
+    readonly steps?: readonly (MessageOutcome & { readonly name: string })[];
     /** The chunks that the handlers streamed. */
     readonly stream?: readonly Json[];
-    readonly answers?: readonly Outcome[];
+    readonly answers?: readonly MessageOutcome[];
   }[];
   /** Signals and callbacks: their own, and those to their messages that name nobody else. `time` is null after pruning. */
   readonly signals: readonly {
@@ -45,7 +45,7 @@ export interface UserReport {
   readonly queued: readonly { readonly type: string; readonly data: Json }[];
 }
 
-export interface Outcome {
+export interface MessageOutcome {
   readonly result?: Json;
   readonly error?: string;
 }

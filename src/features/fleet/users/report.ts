@@ -4,7 +4,7 @@ import { canonicalJson, getField, isPlainObject, type Json } from '../../../core
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { CALLBACK_PREFIX, type EndedView, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/values.ts';
-import type { Outcome, UserReport } from './report-types.ts';
+import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
 
 /** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
@@ -94,7 +94,7 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
     });
 }
 
-function describeStep({ key, value }: ExportedRecord): (Outcome & { readonly name: string })[] {
+function describeStep({ key, value }: ExportedRecord): (MessageOutcome & { readonly name: string })[] {
   const step = value as unknown as StepEntry;
   if (step.is === 'part') return [{ name: 'callAll', ...describeEnding(step) }];
   if (step.is !== 'ended' || isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
@@ -106,14 +106,14 @@ function describeStep({ key, value }: ExportedRecord): (Outcome & { readonly nam
 }
 
 /** A provider's HTTP headers describe the operator's account, such as its organization and rate limits, and not the user. */
-function withoutHeaders(outcome: Outcome): Outcome {
+function withoutHeaders(outcome: MessageOutcome): MessageOutcome {
   const response = getField(outcome.result, 'response');
   if (!isPlainObject(response)) return outcome;
   const { headers: _, ...metadata } = response;
   return { result: { ...(outcome.result as object), response: metadata as Json } };
 }
 
-function describeEnding({ value = null, error }: Ending): Outcome {
+function describeEnding({ value = null, error }: Ending): MessageOutcome {
   return error === undefined ? { result: readableValue(value) as Json } : { error: error.message };
 }
 

@@ -4,7 +4,7 @@
  *
  * This file loads the records and dispatches the inputs to two helpers:
  * - `Workload` holds the items and the agents' queues (`lines`).
- * - `Runs` starts handlers and processes their reports and outcomes. Its `editions` are the canaries.
+ * - `HandlerRuns` starts handlers and processes their reports and outcomes. Its `editions` are the canaries.
  *
  * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and then comes back to the actor.
  *
@@ -50,7 +50,7 @@ import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from '.
 import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
-import { Runs } from './runs.ts';
+import { HandlerRuns } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './spending.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
@@ -140,7 +140,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly #options: FlowActorOptions;
   readonly #outline: Outline;
   readonly #work: Workload;
-  readonly #runs: Runs;
+  readonly #runs: HandlerRuns;
   readonly #erasure: Erasure;
   readonly #expiry: Expiry;
   readonly #origins = new Origins();
@@ -151,7 +151,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#options = options;
     this.#outline = buildOutline(options.title ?? options.address, options, options.slo ?? null);
     this.#work = new Workload(options);
-    this.#runs = new Runs(this.#work);
+    this.#runs = new HandlerRuns(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
     this.#expiry = new Expiry(this.#work, this.#runs.states);
     const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];

@@ -18,7 +18,7 @@ import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
   type Activity,
   type Context,
-  type Outcome,
+  type ActivityOutcome,
   packTrace,
   sampledIds,
   type FailedAttempt,
@@ -72,7 +72,7 @@ const BREAKER_ERROR_CHARS_MAX = 500;
  */
 const BUDGET_CHECK_TIMER = '#budget-check';
 
-export class Runs {
+export class HandlerRuns {
   readonly editions: CanaryReleases;
   readonly budgets: Budgets;
   readonly states: States = new States();
@@ -352,7 +352,7 @@ export class Runs {
    * Handles the outcome of a run: applies it to the item, releases the run's reservations and permit, and reports a circuit
    * breaker that has opened or closed.
    */
-  ended(key: string, outcome: Outcome, context: Context, out: ColdEffects): void {
+  ended(key: string, outcome: ActivityOutcome, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     const item = work.items.get(key);
     if (item === undefined) assert(false, `${key} ended but was never started`);
@@ -411,7 +411,7 @@ export class Runs {
   }
 
   /** Completes, suspends, retries or fails an item, depending on the outcome of its run. */
-  #applyOutcome(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
+  #applyOutcome(item: Item, outcome: ActivityOutcome, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     const { record, key } = item;
     const { now } = context;

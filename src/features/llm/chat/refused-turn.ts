@@ -1,13 +1,13 @@
 /** What remains of a turn that a guardrail has ended: a notice for the page, and a note for the model's history. */
 import type { AgentContext } from '../../flow/context.ts';
-import type { Refusal } from '../refusal.ts';
+import type { GuardrailRefusal } from '../refusal.ts';
 import { REFUSAL_PART, type UiChunk } from './ui-chunks.ts';
 
 /** The result of a refused turn, and the text that its page shows. */
 export const REFUSED_TEXT = 'This request was refused.';
 
 /** Tells the turn's readers that it was refused. They drop its last model step, which the guardrail has blocked. */
-export function publishRefusal(ctx: AgentContext, { stage, guardrail }: Refusal): void {
+export function publishRefusal(ctx: AgentContext, { stage, guardrail }: GuardrailRefusal): void {
   void ctx.write({ type: REFUSAL_PART, data: { stage, guardrail } });
   void ctx.write(REFUSED_TEXT);
   ctx.setAttributes({ refused: stage });

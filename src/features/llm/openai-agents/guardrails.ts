@@ -8,7 +8,7 @@ import type {
 } from '@openai/agents';
 import { hasRefusedOperation } from '../../flow/step-runner.ts';
 import { currentStep } from '../durable-calls.ts';
-import type { Refusal } from '../refusal.ts';
+import type { GuardrailRefusal } from '../refusal.ts';
 import type { HookChanges } from './hooks.ts';
 import { type AnyAgent, type RunScope, unwrap } from './scope.ts';
 
@@ -41,7 +41,7 @@ export function durableGuardrails<G extends InputGuardrail | OutputGuardrail>(
 export async function askGuardrail<A extends GuardrailArguments, V extends Verdict>(
   scope: RunScope,
   hooks: HookChanges,
-  refusal: Refusal,
+  refusal: GuardrailRefusal,
   args: A,
   execute: (args: A) => Promise<V>,
 ): Promise<V> {
@@ -53,14 +53,14 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
 }
 
 /** The name of the step that stores a verdict. */
-export function guardrailStep({ stage, guardrail }: Refusal, callId: string | undefined): string {
+export function guardrailStep({ stage, guardrail }: GuardrailRefusal, callId: string | undefined): string {
   const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
   return callId === undefined ? label : `${label} ${callId.slice(-NAME_CHARS_MAX / 2)}`;
 }
 
 async function askOnce<V extends Verdict>(
   scope: RunScope,
-  refusal: Refusal,
+  refusal: GuardrailRefusal,
   { context, toolCall }: GuardrailArguments,
   execute: () => Promise<V>,
 ): Promise<V> {

@@ -1,7 +1,7 @@
 /** What the wrappers of one run of the SDK share. */
 import type { Agent } from '@openai/agents';
 import type { DurableCalls, DurableContext, DurableOptions } from '../durable-calls.ts';
-import type { Refusal } from '../refusal.ts';
+import type { GuardrailRefusal } from '../refusal.ts';
 
 // oxlint-disable-next-line typescript/no-explicit-any -- the SDK's own bound for an agent with any context and output
 export type AnyAgent = Agent<any, any>;
@@ -20,7 +20,7 @@ export interface RunScope {
   /** Calls a tool or a guardrail. The runs that it starts are counted. `agentTool` is its name if it comes from `asTool`, whose run is durable. */
   withNestedRuns<T>(run: () => Promise<T>, agentTool?: string): Promise<T>;
   /** The first guardrail that has tripped. */
-  refusal?: Refusal;
+  refusal?: GuardrailRefusal;
   /** The error of the last model call, if it has failed. */
   modelFailure?: { readonly error: unknown } | undefined;
   /** The part of the message's stream that has the text of the last model call. */

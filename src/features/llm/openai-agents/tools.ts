@@ -15,7 +15,7 @@ import { hasMarker } from '../../flow/run-hooks.ts';
 import { type Decision, operationsAhead } from '../../flow/run-log.ts';
 import { hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
-import type { Refusal } from '../refusal.ts';
+import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';
 import { refuseInToolStep } from '../tool-step.ts';
 import { hasUnknownField, invokeStored, isStandIn, standInsFor, unknownFieldMarker } from './changed-tools.ts';
@@ -91,7 +91,7 @@ export class DurableTools {
     };
     const { inputGuardrails = [], outputGuardrails = [] } = tool;
     // A stand-in only replays verdicts.
-    const isStep = (refusal: Refusal, id: string): boolean =>
+    const isStep = (refusal: GuardrailRefusal, id: string): boolean =>
       !isStandIn(tool) || operationsAhead(this.#scope.ctx).some(({ name }) => name === guardrailStep(refusal, id));
     const overrides: Partial<FunctionTool> = {
       needsApproval: (run, input, id = '') => this.#interrupts(tool, run, input, id),

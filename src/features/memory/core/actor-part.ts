@@ -4,7 +4,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Activity, Context, Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { Requester } from './access.ts';
 import type { EntryChanges } from './entry-scope.ts';
@@ -45,7 +45,7 @@ export interface MemoryPart {
   /** Restores one stored record. The only effect allowed here is `timer`. */
   load?(record: StoredRecord, now: Millis, out: Effects): void;
   timer?(key: string, turn: Turn): void;
-  outcome?(key: string, outcome: Outcome, turn: Turn): void;
+  outcome?(key: string, outcome: ActivityOutcome, turn: Turn): void;
   /**
    * Called when memories were added, changed or removed, locally or by a peer. `gone` has the ids of the removed ones. `turn` is
    * null for the memories that are read at startup.

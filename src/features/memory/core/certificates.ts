@@ -8,7 +8,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Outcome } from '../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { MemoryConfig } from './config.ts';
 import type { DerivationRules } from './entry-derivation.ts';
@@ -89,7 +89,7 @@ export class Certificates implements MemoryPart {
     turn.out.perform(key, coordinationActivity({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now));
   }
 
-  outcome(key: string, outcome: Outcome, turn: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
     this.#inFlight.delete(key);
     if (outcome.status === 'done') {

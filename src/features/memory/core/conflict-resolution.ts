@@ -13,7 +13,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import { mayRead, mayWrite, type ScopeSettings } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { type ConflictRule, type FoundConflict, selectedSide } from './conflicts.ts';
@@ -132,7 +132,7 @@ export class ConflictResolver implements MemoryPart {
    * Handles the outcome of an activity. The key is `conflict/<id>` for the user's handler, and has a third segment for an
    * election.
    */
-  outcome(key: string, outcome: Outcome, turn: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {
     const [, id = '', election] = key.split('/');
     if (election === undefined) {
       this.#inHandler.delete(id);

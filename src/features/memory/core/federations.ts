@@ -17,7 +17,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import { DEFAULT_SCOPE_SETTINGS, type FormerMember, type ScopeSettings, parseRequester } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import type { KeyBoxes } from './group-keys.ts';
@@ -275,7 +275,7 @@ export class Federations implements MemoryPart {
     }
   }
 
-  outcome(key: string, outcome: Outcome, turn: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {
     const application = this.#discovering.get(key);
     this.#discovering.delete(key);
     if (application === undefined) return;

@@ -11,7 +11,7 @@
  * fixed ranking instead (`PeerSync.currentPrimary`).
  */
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import { type ScopeSettings, baseScopeName } from './access.ts';
 import { type MessageHandler, type MemoryPart, coordinationActivity, type Turn } from './actor-part.ts';
 
@@ -56,7 +56,7 @@ export class PrimaryElection implements MemoryPart {
     out.timer(key, (Math.floor(now / checkInterval) + 1) * checkInterval);
   }
 
-  outcome(key: string, outcome: Outcome, { now, out }: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, { now, out }: Turn): void {
     const [, term = '', ...rest] = key.split('/');
     const scope = rest.join('/');
     const value = outcome.status === 'done' ? outcome.value : null;

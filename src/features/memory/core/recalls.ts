@@ -6,7 +6,7 @@
  */
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Outcome } from '../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import { mayRead, type Requester, resolveScopeName, resolveSearchedScopes } from './access.ts';
 import { buildContext } from './prompt-context.ts';
 import type { EntryRequests } from './entry-requests.ts';
@@ -92,7 +92,7 @@ export class Recalls implements MemoryPart {
     this.#reply(pending, { found: [], gaps: [gap] }, out);
   }
 
-  outcome(key: string, outcome: Outcome, { out }: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, { out }: Turn): void {
     const pending = this.#pending.get(key);
     if (pending === undefined) return;
     this.#pending.delete(key);
@@ -208,7 +208,7 @@ export class Recalls implements MemoryPart {
   }
 }
 
-function describeFailure(outcome: Outcome): string {
+function describeFailure(outcome: ActivityOutcome): string {
   if (outcome.status === 'done') return 'the index returned an invalid result';
   if (outcome.status === 'refused') return outcome.refusal.detail;
   return outcome.status === 'failed' ? outcome.detail : outcome.status;

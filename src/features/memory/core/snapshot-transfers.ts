@@ -35,7 +35,7 @@ export interface Transfer {
 }
 
 /** Why a peer's snapshot was rejected, in whole or in part. `who` is the peer, and `what` describes the problem. */
-export interface Refusal {
+export interface SnapshotRejection {
   readonly kind: 'withheld' | 'over-quota' | 'forked';
   readonly scope: string;
   readonly who: string;
@@ -103,7 +103,7 @@ export class SnapshotTransfers {
   /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
   /** By peer and scope, when the last snapshot was rejected or added nothing. `refusal` is null if it only added nothing. */
-  readonly #unusedSnapshots: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
+  readonly #unusedSnapshots: Map<string, { at: Millis; readonly refusal: SnapshotRejection | null }> = new Map();
   #ticking = false;
 
   /** `timer` is the prefix of this object's timer keys. */
@@ -139,7 +139,7 @@ export class SnapshotTransfers {
     return all;
   }
 
-  refusals(): readonly Refusal[] {
+  refusals(): readonly SnapshotRejection[] {
     return [...this.#unusedSnapshots.values()].flatMap(({ refusal }) => refusal ?? []);
   }
 
@@ -359,7 +359,7 @@ export class SnapshotTransfers {
     this.#downloads.delete(name);
   }
 
-  #recordUnusedSnapshot(peer: string, scope: string, at: Millis, why: Pick<Refusal, 'kind' | 'what'> | null): void {
+  #recordUnusedSnapshot(peer: string, scope: string, at: Millis, why: Pick<SnapshotRejection, 'kind' | 'what'> | null): void {
     this.#unusedSnapshots.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
   }
 

@@ -139,7 +139,7 @@ export {
   type Hunk,
 } from '../verdict/core/strength/hunks.ts';
 export {
-  type Outcome,
+  type FaultOutcome,
   summarizeTrials,
   notMeasured,
   summarizeLines,

@@ -6,7 +6,7 @@ import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { AGENT_FORMATS } from '../../../core/protocol/run-options.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import type { Outcome } from '../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import { formatExceededLimit } from '../../../core/budget/allowance.ts';
 import { clip } from './record-size.ts';
 
@@ -55,13 +55,13 @@ export function agentSpending(result: work.AgentResult): Spending {
 /**
  * Whether a retry would have the same outcome, as it would after a policy denial, corrupt stored data or a non-retryable error.
  */
-export function isPermanentFailure(outcome: Outcome): boolean {
+export function isPermanentFailure(outcome: ActivityOutcome): boolean {
   if (outcome.status === 'refused') return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
   return outcome.status === 'failed' && !outcome.retryable;
 }
 
 /** Describes why an activity did not complete, or returns '' if it did. */
-export function describeOutcome(outcome: Outcome): string {
+export function describeOutcome(outcome: ActivityOutcome): string {
   switch (outcome.status) {
     case 'done':
       return '';

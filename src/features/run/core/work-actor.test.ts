@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, ActorInput } from '../../../core/ports/index.ts';
+import type { Activity, Context, Effects, ActivityOutcome, ActorInput } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { WorkActor } from './work-actor.ts';
@@ -107,7 +107,7 @@ class Run {
     this.#actor.load(this.records.values(), this.now, this.#out);
   }
 
-  end(key: string, outcome: Outcome): void {
+  end(key: string, outcome: ActivityOutcome): void {
     expect([...this.flights.keys()]).toContain(key);
     const { fence } = this.flights.get(key)!;
     this.flights.delete(key);

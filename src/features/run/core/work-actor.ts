@@ -14,7 +14,7 @@
 import type { Millis } from '../../../core/kernel/index.ts';
 import { assert, unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
-import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
@@ -27,7 +27,7 @@ import { parseActivityKey, RunState, type Step } from './actor/run-state.ts';
 import { Stopping } from './actor/stopping.ts';
 import { Metering } from './actor/metering.ts';
 import { Baselines } from './actor/baselines.ts';
-import { Sessions } from './actor/sessions.ts';
+import { RunSessions } from './actor/sessions.ts';
 import { Selection } from './actor/selection.ts';
 import { Retries } from './actor/retries.ts';
 import { AgentResults } from './actor/agent-results.ts';
@@ -74,7 +74,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly #stopping: Stopping = new Stopping(this.#state);
   readonly #metering: Metering = new Metering(this.#state, this.#stopping);
   readonly #baselines: Baselines = new Baselines(this.#state, this.#stopping);
-  readonly #sessions: Sessions = new Sessions(this.#state, this.#baselines);
+  readonly #sessions: RunSessions = new RunSessions(this.#state, this.#baselines);
   readonly #selection: Selection = new Selection(this.#state);
   readonly #retries: Retries = new Retries(this.#state, this.#selection);
   readonly #results: AgentResults = new AgentResults(this.#state, this.#stopping, this.#metering);
@@ -172,45 +172,45 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
    * `discard/...` or `STEP/TASK`. A task's outcome is ignored as stale if `fence` is not the task's current activity number
    * (`task.step`). The key of an early attempt is used only once, so its outcome cannot be stale.
    */
-  #onOutcome(key: string, fence: number, outcome: Outcome): void {
-    if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as Outcome<work.BaselineResult>);
-    if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as Outcome<work.BaselineResult>);
+  #onOutcome(key: string, fence: number, outcome: ActivityOutcome): void {
+    if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as ActivityOutcome<work.BaselineResult>);
+    if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as ActivityOutcome<work.BaselineResult>);
     const { step, id, early } = parseActivityKey(key);
     if (step === 'discard') return;
-    if (step === 'probe') return this.#probes.onProbe(id, fence, outcome as Outcome<work.ProbeResult>);
+    if (step === 'probe') return this.#probes.onProbe(id, fence, outcome as ActivityOutcome<work.ProbeResult>);
     const task = this.#state.tasks.get(id);
     assert(task, `an outcome came for the unknown task ${key}`);
     const waiting = earlyAttempts(task).find((attempt) => attempt.fence === early);
     if (waiting !== undefined)
       return step === 'workspace'
-        ? this.#early.onWorkspace(task, waiting, outcome as Outcome<work.WorkspaceResult>)
-        : this.#early.onAgent(task, waiting, outcome as Outcome<work.AgentResult>);
+        ? this.#early.onWorkspace(task, waiting, outcome as ActivityOutcome<work.WorkspaceResult>)
+        : this.#early.onAgent(task, waiting, outcome as ActivityOutcome<work.AgentResult>);
     if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);
     // If a person has cancelled the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);
   }
 
-  #onStep(step: Step, task: work.TaskRecord, outcome: Outcome): void {
+  #onStep(step: Step, task: work.TaskRecord, outcome: ActivityOutcome): void {
     switch (step) {
       case 'workspace':
-        return this.#attempts.onWorkspace(task, outcome as Outcome<work.WorkspaceResult>);
+        return this.#attempts.onWorkspace(task, outcome as ActivityOutcome<work.WorkspaceResult>);
       case 'agent':
-        return this.#attempts.onAgent(task, outcome as Outcome<work.AgentResult>);
+        return this.#attempts.onAgent(task, outcome as ActivityOutcome<work.AgentResult>);
       case 'take':
-        return this.#attempts.onTake(task, outcome as Outcome<work.TakeResult | null>);
+        return this.#attempts.onTake(task, outcome as ActivityOutcome<work.TakeResult | null>);
       case 'vet':
-        return this.#attempts.onVet(task, outcome as Outcome<work.VetResult>);
+        return this.#attempts.onVet(task, outcome as ActivityOutcome<work.VetResult>);
       case 'assess':
-        return this.#attempts.onAssess(task, outcome as Outcome<work.AssessResult>);
+        return this.#attempts.onAssess(task, outcome as ActivityOutcome<work.AssessResult>);
       case 'review':
-        return this.#reviews.onReviewer(task, outcome as Outcome<work.ReviewerResult>);
+        return this.#reviews.onReviewer(task, outcome as ActivityOutcome<work.ReviewerResult>);
       case 'compose':
-        return this.#landing.onCompose(task, outcome as Outcome<work.ComposeResult>);
+        return this.#landing.onCompose(task, outcome as ActivityOutcome<work.ComposeResult>);
       case 'check':
-        return this.#landing.onCheck(task, outcome as Outcome<work.CheckResult>);
+        return this.#landing.onCheck(task, outcome as ActivityOutcome<work.CheckResult>);
       case 'land':
-        return this.#landing.onLand(task, outcome as Outcome<work.LandResult>);
+        return this.#landing.onLand(task, outcome as ActivityOutcome<work.LandResult>);
       default:
         unreachable(step);
     }

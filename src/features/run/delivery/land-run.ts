@@ -30,7 +30,7 @@ import type { Resolver } from './resolve-conflicts.ts';
 import { tasksWithSurvivingLabel } from './surviving-labels.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
-type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
+type LandRefusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
 
 const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
@@ -174,7 +174,7 @@ async function provideCopies(tree: string, repository: string, { prepared }: Pla
 /**
  * Suggests the next command. After a conflict, the tasks that neither conflict nor depend on a conflicting task can still land.
  */
-function nextStep(view: RunView, { todo, tasks }: Refusal): string {
+function nextStep(view: RunView, { todo, tasks }: LandRefusal): string {
   if (tasks === undefined) return todo;
   const blocked = new Set(tasks.conflicting);
   // A set's iterator also visits entries added during the loop, so this finds indirect dependents too.

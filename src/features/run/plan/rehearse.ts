@@ -10,7 +10,7 @@
  */
 import { work } from '../../../core/contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../../../core/kernel/index.ts';
-import type { Effects, Outcome, Actor } from '../../../core/ports/index.ts';
+import type { Effects, ActivityOutcome, Actor } from '../../../core/ports/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
 import {
   type SimActivityContext,
@@ -228,7 +228,7 @@ function simulateOnce(
 const HOST = '5e1f00000002';
 const REALM = 'rehearsal';
 
-type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
+type Steps<R> = Generator<ActivityStep, ActivityOutcome<R>, void>;
 
 /**
  * Simulates the activities of the run's actor, each as a delay and a random outcome. An activity is a generator that yields its

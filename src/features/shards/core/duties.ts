@@ -12,7 +12,7 @@
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import type { Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 
@@ -163,7 +163,7 @@ export class Duties {
    * Handles the end of a handler's activity. Here `fence` is the activity's token (`Duty.runs`), not the requester's. The status
    * `unknown` means that the host crashed while the handler ran.
    */
-  outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
+  outcome(id: string, fence: number, outcome: ActivityOutcome, turn: Turn): void {
     const duty = this.#duties.get(id);
     if (duty === undefined || duty.runs !== fence) return;
     if (duty.cancelled === true) this.#remove(id, turn);
@@ -315,14 +315,14 @@ export function traceFields({ correlation, caller }: Trace): Trace {
  * Whether the handler was stopped by a halt, or because the shard lost its role (the exclusive lease that made it active). That
  * is not a failure of the request.
  */
-function isInterruption(outcome: Outcome): boolean {
+function isInterruption(outcome: ActivityOutcome): boolean {
   return outcome.status === 'cancelled' || (outcome.status === 'refused' && outcome.refusal.reason === 'halted');
 }
 
 type OutcomeFields = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail' | 'final'>;
 
 /** Converts an activity's outcome to the answer for the requester. `final` tells the requester not to try another shard. */
-function toOutcomeFields(outcome: Outcome): OutcomeFields {
+function toOutcomeFields(outcome: ActivityOutcome): OutcomeFields {
   if (outcome.status === 'done') return { status: 'done', result: outcome.value as string };
   if (outcome.status === 'refused') {
     const { reason, detail } = outcome.refusal;

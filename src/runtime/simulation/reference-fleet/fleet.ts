@@ -11,7 +11,7 @@
  *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
  */
 import type { Millis, Random } from '../../../core/kernel/index.ts';
-import type { Gate, LedgerEntry, Outcome, RecordWrite, Actor } from '../../../core/ports/index.ts';
+import type { Gate, LedgerEntry, ActivityOutcome, RecordWrite, Actor } from '../../../core/ports/index.ts';
 import { validatorLibrary, type Crypto } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
 import type { SimActivityContext, ActivityStep, SimActivity } from '../activities.ts';
@@ -281,7 +281,7 @@ export class FleetWorld implements Scenario {
   *#performTask(
     { task, cell, fence }: ApplyPayload,
     { random }: SimActivityContext,
-  ): Generator<ActivityStep, Outcome<ApplyResult>, void> {
+  ): Generator<ActivityStep, ActivityOutcome<ApplyResult>, void> {
     yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
     const done = this.#changeResource(task, cell, fence);
     yield { at: 'applied', wait: 1 + random.below(50) };

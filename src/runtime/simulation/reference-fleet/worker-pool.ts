@@ -8,7 +8,7 @@
  * Durable table: `lease`. After a restart, it shows which agents are busy.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { type Finish, Finished, Granted, type Grant, type ResultAck, ResultAcknowledged, Heartbeat } from './contracts.ts';
 import type { FleetShape } from './dispatcher.ts';
@@ -102,7 +102,7 @@ export class WorkerPool implements Actor {
     out.perform(task, { name: APPLY, kind: 'idempotent', payload, fence, attempt: 1, deadline: grant.until });
   }
 
-  #onOutcome(task: string, fence: number, outcome: Outcome, { now }: Context, out: Effects): void {
+  #onOutcome(task: string, fence: number, outcome: ActivityOutcome, { now }: Context, out: Effects): void {
     const lease = this.#leases.get(task);
     if (lease?.fence !== fence || lease.stage !== 'doing') return;
     const denied = outcome.status === 'refused' && outcome.refusal.reason === 'denied';

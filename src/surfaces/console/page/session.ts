@@ -2,13 +2,13 @@
 import { Store, useStore } from './store.ts';
 import type { Schema } from './routes.ts';
 
-export type Role = Session['person']['roles'][number];
-export type Session = Schema<'Server'>;
+export type Role = ServerInfo['person']['roles'][number];
+export type ServerInfo = Schema<'Server'>;
 
-export const session = new Store<Session | null>(null);
+export const session = new Store<ServerInfo | null>(null);
 
 /** The current session. It is never null, because views are rendered only after the sign-in. */
-export function useSession(): Session {
+export function useSession(): ServerInfo {
   return useStore(session)!;
 }
 

@@ -7,16 +7,16 @@ import { newToken } from '../token-file.ts';
 const SESSIONS_MAX = 10_000;
 const PER_PERSON_MAX = 20;
 
-export interface Session {
+export interface LoginSession {
   readonly person: Person & { readonly expiresAt: number };
   /** The responses in progress, which are aborted when the session ends. */
   readonly responses: Set<ServerResponse>;
   readonly timer: NodeJS.Timeout;
 }
 
-export class Sessions {
+export class LoginSessions {
   /** The sessions by the hash of their id, oldest first. */
-  readonly #sessions = new Map<string, Session>();
+  readonly #sessions = new Map<string, LoginSession>();
 
   /**
    * Begins a session and returns its id. If this person has too many sessions, their oldest one ends. If the server has too many,
@@ -33,7 +33,7 @@ export class Sessions {
     return id;
   }
 
-  find(id: string): Session | null {
+  find(id: string): LoginSession | null {
     const key = hashSessionId(id);
     // Check the expiry here too, because timers do not run while the machine is suspended.
     if (Date.now() >= (this.#sessions.get(key)?.person.expiresAt ?? 0)) this.#end(key);

@@ -8,7 +8,7 @@ import type { Http, HttpEnv } from '../request.ts';
 import { newToken } from '../token-file.ts';
 import type { OidcSettings } from './access-file.ts';
 import { openProvider } from './provider.ts';
-import { type Session, Sessions } from './sessions.ts';
+import { type LoginSession, LoginSessions } from './sessions.ts';
 
 export const CALLBACK = '/auth/callback';
 const SESSION_COOKIE = 'skein-session';
@@ -18,7 +18,7 @@ const ATTEMPT_MS = 600_000;
 
 export interface SignIn {
   install(app: Hono<HttpEnv>): void;
-  findSession(request: IncomingMessage): Session | null;
+  findSession(request: IncomingMessage): LoginSession | null;
 }
 
 export async function openSignIn(
@@ -39,7 +39,7 @@ export async function openSignIn(
     const attributes = `Max-Age=${Math.ceil(ms / 1000)}; Path=${basePath}/; HttpOnly; Secure; SameSite=${sameSite}`;
     http.header('Set-Cookie', `${prefix}${name}=${value}; ${attributes}`, { append: true });
   };
-  const sessions = new Sessions();
+  const sessions = new LoginSessions();
   // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF. `SameSite`
   // alone is not enough, because a browser also sends the cookie from other ports and hosts of the same site. So a request other
   // than GET or HEAD may use the session only if it comes from the console's origin.

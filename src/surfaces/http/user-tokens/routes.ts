@@ -22,7 +22,7 @@ type Request = ApiRequest<Fields, Fields, Fields, Fields>;
 /** Calls the operator's route as the token's user. */
 type Forward = <T>(changes?: Partial<Pick<Request, 'params' | 'headers' | 'body'>>) => Promise<T>;
 
-interface Outcome {
+interface ResultResponse {
   readonly state: string;
   readonly error?: object;
 }
@@ -37,7 +37,7 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
     if (!type.ok) throw new ApiError(403, 'forbidden', 'the token does not allow this contract', { details: allowed });
     // A page must not add spans to the operator's traces.
     const { traceparent: _parent, tracestate: _state, ...others } = headers;
-    const outcome = await forward<Outcome>({ headers: others, body: { ...body, contract: type.value } }).catch(
+    const outcome = await forward<ResultResponse>({ headers: others, body: { ...body, contract: type.value } }).catch(
       (error: unknown) => {
         throw isContractRefused(error)
           ? new ApiError(403, 'forbidden', 'the fleet does not accept this contract as an input')
@@ -174,6 +174,6 @@ function notOpen(): ApiError {
   return new ApiError(409, 'not-open', 'there is no such open message');
 }
 
-function withoutCause(outcome: Outcome): Outcome {
+function withoutCause(outcome: ResultResponse): ResultResponse {
   return outcome.error === undefined ? outcome : { ...outcome, error: { message: endText(outcome.state), reason: null } };
 }

@@ -1,5 +1,13 @@
 /** Bugs put on purpose into host, room or world, each with the checker that has to notice. */
-import type { Activity, Context, Effects, Outcome, Actor, ActorInput, StoredWrite } from '../../../../src/core/ports/index.ts';
+import type {
+  Activity,
+  Context,
+  Effects,
+  ActivityOutcome,
+  Actor,
+  ActorInput,
+  StoredWrite,
+} from '../../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../../src/core/protocol/index.ts';
 import { work } from '../../../../src/core/contracts/index.ts';
 import type { Json } from '../../../../src/core/kernel/index.ts';
@@ -164,7 +172,7 @@ export const PLANTED: readonly PlantedBug[] = [
     from: 15,
     caughtBy: 'concurrency',
     tamper: (ports) => {
-      const newest = new Map<string, (outcome: Outcome) => void>();
+      const newest = new Map<string, (outcome: ActivityOutcome) => void>();
       return {
         ...ports,
         activities: {

@@ -7,7 +7,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex } from '../../../../src/core/kernel/index.ts';
 import { catalogue, work } from '../../../../src/core/contracts/index.ts';
 import { type Contract, messageIdentityKey, makeEnvelope } from '../../../../src/core/protocol/index.ts';
-import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Actor, StoredRecord } from '../../../../src/core/ports/index.ts';
+import type {
+  ActivityRequest,
+  BlobRef,
+  ActivityOutcome,
+  RecordWrite,
+  Actor,
+  StoredRecord,
+} from '../../../../src/core/ports/index.ts';
 import { ledgerDiscrepancies } from '../../../../src/features/run/history/verify-records.ts';
 import { WorkActor } from '../../../../src/features/run/core/index.ts';
 import {
@@ -314,7 +321,7 @@ const ITEMS = ['a', 'b', 'c', 'd', 'e'];
 const AGENT_COST_MAX = 120;
 const STOP_GRACE: Millis = 10_000; // killing takes up to 2 s, the news of it up to 3 s more
 
-type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
+type Steps<R> = Generator<ActivityStep, ActivityOutcome<R>, void>;
 
 interface Workspace {
   readonly base: string;
@@ -849,7 +856,7 @@ export class WorkWorld implements Scenario {
       .join('\n');
     const done = (text: string): void => write(own, judged ? `${closing}${text === '' ? '' : `\n${text}`}` : text);
     let reported = 0;
-    const end = (more: Partial<work.AgentResult> = {}): Outcome<work.AgentResult> => ({
+    const end = (more: Partial<work.AgentResult> = {}): ActivityOutcome<work.AgentResult> => ({
       status: 'done',
       value: {
         exitCode: 0,
@@ -1078,7 +1085,7 @@ export class WorkWorld implements Scenario {
       );
       return found.slice(0, found.includes(undefined) ? found.indexOf(undefined) : found.length) as string[];
     };
-    const landed = (already: boolean): Outcome<work.LandResult> => ({
+    const landed = (already: boolean): ActivityOutcome<work.LandResult> => ({
       status: 'done',
       value: { ok: true, commit: there().at(-1)!, commits: there(), already },
     });

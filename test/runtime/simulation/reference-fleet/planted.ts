@@ -6,7 +6,7 @@ import type {
   Gate,
   Halt,
   LedgerEntry,
-  Outcome,
+  ActivityOutcome,
   Actor,
   ActorInput,
   StoredRecord,
@@ -71,7 +71,7 @@ function forgetsDedupe(ports: SimPorts): SimPorts {
 
 /** What was started last under a key is given whatever result comes first, and nothing is ever ended. */
 function takesLateResults(ports: SimPorts): SimPorts {
-  const newest = new Map<string, (outcome: Outcome) => void>();
+  const newest = new Map<string, (outcome: ActivityOutcome) => void>();
   return {
     ...ports,
     activities: {

@@ -9,7 +9,7 @@
  */
 import { type memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../../core/ports/index.ts';
+import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { baseScopeName } from '../access.ts';
 import type { EntryScope, EntryChanges } from '../entry-scope.ts';
@@ -113,7 +113,7 @@ export class Agreements implements MemoryPart {
     }
   }
 
-  outcome(key: string, outcome: Outcome, turn: Turn): void {
+  outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {
     this.#slots.outcome(key.slice(SLOT_KEY.length), outcome, turn);
     this.#advanceSlots(key.slice(SLOT_KEY.length), turn);
   }

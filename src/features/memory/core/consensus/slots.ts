@@ -5,7 +5,7 @@
  */
 import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { coordinationActivity, type Turn } from '../actor-part.ts';
 import { initialPrimary, type Group } from './group.ts';
@@ -113,7 +113,7 @@ export class Slots {
     else this.#withInstance(slot, turn, (instance) => instance.tick(turn.now));
   }
 
-  outcome(slot: string, outcome: Outcome, { now, out }: Turn): void {
+  outcome(slot: string, outcome: ActivityOutcome, { now, out }: Turn): void {
     if (this.decision(slot) !== null) return;
     if (outcome.status === 'done') this.engineProblem = null;
     else this.engineProblem = outcome.status === 'refused' ? outcome.refusal.detail : outcome.detail;

@@ -31,7 +31,7 @@ export interface Compared {
   readonly after: VerdictWithSpec | null;
 }
 
-export interface Outcome {
+export interface CheckComparison {
   readonly compared: readonly Compared[];
   readonly violations: readonly work.Violation[];
   readonly review: readonly work.ReviewReason[];
@@ -94,7 +94,7 @@ export class Judge {
   }
 
   /** Compares each of the candidate's verdicts with its baseline. `diagnosis` determines whether a check is unusable, and why. */
-  async decide(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<Outcome> {
+  async decide(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<CheckComparison> {
     const violations: work.Violation[] = [];
     const review: work.ReviewReason[] = [];
     const unusable: work.UnusableCheck[] = [];

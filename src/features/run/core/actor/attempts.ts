@@ -14,7 +14,7 @@
  * failure of the agent.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { earlyAttempts, progressOf, withProgress } from '../lanes.ts';
@@ -171,7 +171,7 @@ export class Attempts {
     this.#state.putTask({ ...withAttempt(next, ended), state: 'ready', detail });
   }
 
-  onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
+  onWorkspace(task: work.TaskRecord, outcome: ActivityOutcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     // An automatic merge runs `work.baseline` as its workspace step (see `startMerge`).
     if (lastAttempt(task).automatic === true) return this.#onMerged(task, outcome.value as unknown as work.BaselineResult);
@@ -212,7 +212,7 @@ export class Attempts {
   }
 
   /** Charges the agent's cost and starts collecting its diff. The diff is collected even if the agent failed. */
-  onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
+  onAgent(task: work.TaskRecord, outcome: ActivityOutcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     const { how, task: ended, cost, detail } = this.#results.record(task, outcome.value);
     if (how === 'finished') this.take(ended);
@@ -230,7 +230,7 @@ export class Attempts {
    * Handles the collected and screened diff. Depending on the result, the attempt goes on to vetting, fails, waits for a person's
    * reply or ends without a change. A null result means that the workspace no longer exists.
    */
-  onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
+  onTake(task: work.TaskRecord, outcome: ActivityOutcome<work.TakeResult | null>): void {
     if (outcome.status !== 'done') {
       // The run is being cancelled. The agent's work is paid for and still in its workspace, so keep it to be collected later.
       if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
@@ -301,7 +301,7 @@ export class Attempts {
    * - the task's candidates, if it has rivals, until they have all had their turn;
    * - otherwise the reviewer agent or the landing queue.
    */
-  onVet(task: work.TaskRecord, outcome: Outcome<work.VetResult>): void {
+  onVet(task: work.TaskRecord, outcome: ActivityOutcome<work.VetResult>): void {
     const attempt = lastAttempt(task);
     if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
       const violations: work.Violation[] = [{ rule: 'forbidden', detail: outcome.refusal.detail }];
@@ -326,7 +326,7 @@ export class Attempts {
     this.#retries.endTurn(withAttempt(next, candidate));
   }
 
-  onAssess({ isAssessing: _ended, ...task }: work.TaskRecord, outcome: Outcome<work.AssessResult>): void {
+  onAssess({ isAssessing: _ended, ...task }: work.TaskRecord, outcome: ActivityOutcome<work.AssessResult>): void {
     if (outcome.status === 'done') this.#assessments.onAssessed(task, outcome.value);
     else this.#vettingStopped(task, outcome);
   }
@@ -335,7 +335,7 @@ export class Attempts {
    * Handles vetting or an assessment that did not complete. The edits are still in the workspace, so a `ready` task collects and
    * vets them again. If the run has stopped, that happens after it is resumed.
    */
-  #vettingStopped(task: work.TaskRecord, outcome: Outcome): void {
+  #vettingStopped(task: work.TaskRecord, outcome: ActivityOutcome): void {
     const stopped = outcome.status === 'cancelled';
     const errors = task.errors + (stopped ? 0 : 1);
     const interruptions = task.interruptions + (stopped ? 1 : 0);
@@ -374,7 +374,7 @@ export class Attempts {
    * count as the agent's failure. The task is retried until it reaches `ERRORS_MAX` or `INTERRUPTIONS_MAX`. `charged` is the
    * attempt's cost if the caller has already charged it.
    */
-  #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
+  #abandon(task: work.TaskRecord, outcome: ActivityOutcome, charged?: number | null): void {
     const last = lastAttempt(task);
     const agentWasRunning = task.state === 'working' && outcome.status !== 'refused';
     const agentHadFinished = last.durationMs !== null; // it was a later step that did not complete

@@ -4,7 +4,7 @@
  * results are unknown.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { tasksForFailingChecks } from '../../tasks/core/found-tasks.ts';
 import { describeOutcome } from '../outcomes.ts';
 import { baselinePayload } from '../payloads.ts';
@@ -45,7 +45,7 @@ export class Baselines {
    * Stores the baseline and lets work begin. If the activity did not complete, it is retried a limited number of times; `fence`
    * modulo `BASELINE_FENCES_PER_SESSION` counts the tries in this session.
    */
-  onBaseline(fence: number, outcome: Outcome<work.BaselineResult>): void {
+  onBaseline(fence: number, outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const retryable = outcome.status === 'failed' && outcome.retryable;
     if (outcome.status === 'done') {
@@ -101,7 +101,7 @@ export class Baselines {
     }
   }
 
-  onRemeasured(outcome: Outcome<work.BaselineResult>): void {
+  onRemeasured(outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const { fence, tip } = run.remeasure!;
     // The tip moved while the checks ran, because a landing that a crash had interrupted has now completed. Measure the new tip.

@@ -6,7 +6,7 @@
  * it continues like any other. Until then its edits are not in git, where the reproduction's author could read them.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { hasStartedChange, replyCount, roundWith } from '../../agents/core/turns.ts';
 import type { Route } from '../../plan/core/routing/routes.ts';
 import { type EarlyAttempt, earlyAttempts, following, withProgress } from '../lanes.ts';
@@ -56,7 +56,7 @@ export class EarlyAttempts {
     this.#state.startActivity(own, 'workspace', 'work.workspace', 'idempotent', payload);
   }
 
-  onWorkspace(task: work.TaskRecord, attempt: EarlyAttempt, outcome: Outcome<work.WorkspaceResult>): void {
+  onWorkspace(task: work.TaskRecord, attempt: EarlyAttempt, outcome: ActivityOutcome<work.WorkspaceResult>): void {
     const run = this.#state.active;
     // After a reply the attempt takes its turn instead, so that it reads the reply.
     const mayStart = run.phase === 'working' && isWanted(task) && replyCount(task) === attempt.lane.replies;
@@ -67,7 +67,7 @@ export class EarlyAttempts {
     this.#state.startActivity(own, 'agent', 'work.agent', 'once', payload);
   }
 
-  onAgent(task: work.TaskRecord, attempt: EarlyAttempt, outcome: Outcome<work.AgentResult>): void {
+  onAgent(task: work.TaskRecord, attempt: EarlyAttempt, outcome: ActivityOutcome<work.AgentResult>): void {
     const own = following(task, attempt);
     if (outcome.status === 'done') return this.#ended(task, attempt, this.#results.record(own, outcome.value));
     if (own.state !== 'working' || outcome.status === 'refused') return this.#drop(task, { ...attempt, cost: 0 });

@@ -17,7 +17,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
 import { newlyPassing, reproductionToLand, whyNotWithReproduction, withAssessment } from '../../delivery/core/assessment.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
@@ -88,7 +88,7 @@ export class Landing {
     this.#state.dequeue(id);
   }
 
-  onCompose(task: work.TaskRecord, outcome: Outcome<work.ComposeResult>): void {
+  onCompose(task: work.TaskRecord, outcome: ActivityOutcome<work.ComposeResult>): void {
     const entry = task.landing!;
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const { value } = outcome;
@@ -105,7 +105,7 @@ export class Landing {
     });
   }
 
-  onCheck(task: work.TaskRecord, outcome: Outcome<work.CheckResult>): void {
+  onCheck(task: work.TaskRecord, outcome: ActivityOutcome<work.CheckResult>): void {
     const entry = task.landing!;
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     if (isStale(this.#state.active, entry))
@@ -142,7 +142,7 @@ export class Landing {
    * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
    * again on its new tip. The run stops if the branch was deleted, has lost landed commits or keeps moving.
    */
-  onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
+  onLand(task: work.TaskRecord, outcome: ActivityOutcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const run = this.#state.active;
     // Even if this update failed, an earlier landing that a crash interrupted may have put all or part of the batch on the
@@ -467,7 +467,7 @@ export class Landing {
   }
 
   /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
-  #stepFailed(task: work.TaskRecord, outcome: Outcome): void {
+  #stepFailed(task: work.TaskRecord, outcome: ActivityOutcome): void {
     const entry = task.landing!;
     const reverted: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { admitFoundTasks, unassignedAgents, trimProbeResult } from '../../tasks/core/found-tasks.ts';
 import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { probePayload } from '../payloads.ts';
@@ -52,7 +52,7 @@ export class Probes {
    * Stores a probe's result and adds the tasks that it found. A probe that did not complete is retried, and `fence` counts its
    * tries.
    */
-  onProbe(name: string, fence: number, outcome: Outcome<work.ProbeResult>): void {
+  onProbe(name: string, fence: number, outcome: ActivityOutcome<work.ProbeResult>): void {
     const probe = this.#state.probes.get(name);
     assert(probe, `an outcome came for the unknown probe ${name}`);
     if (fence !== probe.fence || probe.state !== 'running')

@@ -7,7 +7,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
@@ -66,7 +66,7 @@ export class Reviews {
    * - The model provider refused it (`provider`).
    * - It exceeded a limit of the agent or of the whole run (`over`).
    */
-  onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
+  onReviewer(reviewed: work.TaskRecord, outcome: ActivityOutcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const reviewerStarted = isReviewing(reviewed) && (stopped || reviewed.metered != null);

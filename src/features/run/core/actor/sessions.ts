@@ -14,7 +14,7 @@ import { type Baselines, BASELINE_FENCES_PER_SESSION } from './baselines.ts';
 
 const ALERTS_MAX = 50;
 
-export class Sessions {
+export class RunSessions {
   readonly #state: RunState;
   readonly #baselines: Baselines;
 

@@ -3,7 +3,7 @@
  * the run ended. A stopping run is `draining` until its activities have finished.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Outcome } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { progressOf, withProgress, withRunningLanes } from '../lanes.ts';
@@ -74,7 +74,7 @@ export class Stopping {
    * activity belongs to an agent, that agent is marked as halted. Otherwise the whole run stops. Other outcomes are returned
    * unchanged.
    */
-  cancelIfHalted(key: string, outcome: Outcome): Outcome {
+  cancelIfHalted(key: string, outcome: ActivityOutcome): ActivityOutcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
     // If the whole run stops, running work is cancelled too. The exception is a denied baseline or probe, because even a halt
     // that only drains the run denies those.

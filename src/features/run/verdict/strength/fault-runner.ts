@@ -10,7 +10,7 @@ import {
   type VerdictWithSpec,
 } from '../../checks/io/index.ts';
 import { testCounts } from '../core/landing-rule.ts';
-import type { Outcome } from '../core/strength/strength-summary.ts';
+import type { FaultOutcome } from '../core/strength/strength-summary.ts';
 import { type TrialResult, trialResult } from '../core/strength/trial-outcome.ts';
 import { hasCompileError, missingNames } from '../load-errors.ts';
 import { type FileEdit, FileEditor } from './file-edits.ts';
@@ -36,7 +36,7 @@ interface Stage {
   /** True once it has failed without a fault. */
   isBroken: boolean;
   /** The outcomes of its failures since it last passed. They are void unless it passes again. */
-  unconfirmed: Outcome[];
+  unconfirmed: FaultOutcome[];
 }
 
 const HANG_FACTOR = 5;
@@ -46,7 +46,7 @@ const NARROWED_SHARE = 0.25;
 const NO_CHECK = 'it is outside the directories of the test checks';
 const NOT_REPEATABLE = 'the tests do not pass when they are run again';
 
-const untried = (why: string): Outcome => ({ result: null, why });
+const untried = (why: string): FaultOutcome => ({ result: null, why });
 const isPending = (stage: Stage): boolean => !stage.isBroken && stage.unconfirmed.length > 0;
 
 export class FaultRunner {
@@ -74,9 +74,13 @@ export class FaultRunner {
    * Tries one fault against the checks whose directory holds an edited file. The test files `likely` run first where the runner
    * allows it, but the fault survives only if all tests of those checks pass. A failure that reports one of `imports` as missing comes from an incomplete edit, and so counts as unbuildable.
    */
-  async try(edits: readonly FileEdit[], likely: readonly string[], imports: ReadonlySet<string> = new Set()): Promise<Outcome> {
+  async try(
+    edits: readonly FileEdit[],
+    likely: readonly string[],
+    imports: ReadonlySet<string> = new Set(),
+  ): Promise<FaultOutcome> {
     const passed = new Set<Verdict>();
-    let unbuildable: Outcome | null = null;
+    let unbuildable: FaultOutcome | null = null;
     const stages = this.#stagesFor(
       edits.map(({ file }) => file.path),
       likely,
@@ -101,7 +105,7 @@ export class FaultRunner {
   }
 
   /** Returns the outcome that `try` would give for a fault in this file without running anything, or null if it would run. */
-  refusal(path: string, likely: readonly string[]): Outcome | null {
+  refusal(path: string, likely: readonly string[]): FaultOutcome | null {
     const first = this.#stagesFor([path], likely).find((stage) => this.#isUsable(stage));
     return first === undefined ? null : this.#refusal(first);
   }
@@ -110,8 +114,8 @@ export class FaultRunner {
    * A run that leaves files behind can make every later run fail, whatever the fault. So a command whose last run failed runs
    * once more without a fault. Returns the outcomes that do not hold, each with its replacement.
    */
-  async findVoidOutcomes(): Promise<Map<Outcome, Outcome>> {
-    const replaced = new Map<Outcome, Outcome>();
+  async findVoidOutcomes(): Promise<Map<FaultOutcome, FaultOutcome>> {
+    const replaced = new Map<FaultOutcome, FaultOutcome>();
     for (const stage of this.#stages.values()) {
       if (isPending(stage) && this.#budget.leftMs > 0) await this.#runUnmodified(stage);
       for (const outcome of stage.unconfirmed) replaced.set(outcome, untried(stage.isBroken ? NOT_REPEATABLE : OUT_OF_TIME));
@@ -125,13 +129,13 @@ export class FaultRunner {
   }
 
   /** Once the fault `hasSurvived` other checks, giving up would waste their runs. */
-  #refusal(stage: Stage, hasSurvived = false): Outcome | null {
+  #refusal(stage: Stage, hasSurvived = false): FaultOutcome | null {
     if (stage.isBroken) return untried(NOT_REPEATABLE);
     // A failure needs a passing run after it, unless the checkout is fresh or that run is already reserved.
     return this.#fits(stage, this.#isFresh || hasSurvived || isPending(stage) ? 1 : 2) ? null : untried(OUT_OF_TIME);
   }
 
-  async #tryStage(stage: Stage, edits: readonly FileEdit[], imports: ReadonlySet<string>): Promise<Outcome> {
+  async #tryStage(stage: Stage, edits: readonly FileEdit[], imports: ReadonlySet<string>): Promise<FaultOutcome> {
     const wasFresh = this.#isFresh;
     const limitMs = hangLimit(stage);
     const verdict = await this.#editor.withEdits(edits, () => this.#run(stage, edits));
@@ -147,7 +151,7 @@ export class FaultRunner {
     if (result === null)
       return untried(`${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`);
     const lacksImport = result === 'caught' && missingNames(output).some((name) => imports.has(name));
-    const outcome: Outcome = { result: lacksImport ? 'unbuildable' : result };
+    const outcome: FaultOutcome = { result: lacksImport ? 'unbuildable' : result };
     if (result === 'survived') stage.unconfirmed = [];
     else if (!wasFresh) stage.unconfirmed.push(outcome);
     return outcome;
@@ -173,7 +177,7 @@ export class FaultRunner {
   }
 
   /** Builds if necessary, and runs the stage. Returns an outcome instead of a verdict if the build fails. */
-  async #run(stage: Stage, edits: readonly FileEdit[]): Promise<Verdict | Outcome> {
+  async #run(stage: Stage, edits: readonly FileEdit[]): Promise<Verdict | FaultOutcome> {
     this.#isFresh = false;
     if (this.#builtFor !== edits) {
       this.#builtFor = null;

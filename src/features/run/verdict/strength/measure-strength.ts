@@ -8,7 +8,7 @@ import { inspectsFiles, isWithin, mayBuild, textCache, verdictKey, type VerdictW
 import { clip } from '../../core/record-size.ts';
 import type { ChangedCode } from '../changed-code.ts';
 import { hasMutationOperators } from '../core/strength/mutants.ts';
-import { notMeasured, type Outcome, summarizeLines, summarizeTrials } from '../core/strength/strength-summary.ts';
+import { notMeasured, type FaultOutcome, summarizeLines, summarizeTrials } from '../core/strength/strength-summary.ts';
 import { canNotice } from '../core/strength/trial-outcome.ts';
 import { combineCoverage, type Coverage } from '../coverage/line-coverage.ts';
 import { type ReproductionFile, writeReproductionFiles } from '../reproduction/reproduction-files.ts';
@@ -152,9 +152,10 @@ class Measurement {
     const { files, lines, notReverted, isPartial } = this.#change;
     const unread = isPartial ? [TOO_LARGE] : [];
     const withOutcomes = <Place>(
-      faults: readonly { place: Place; outcome: Outcome | null }[],
-    ): { place: Place; outcome: Outcome }[] => faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? untried(why) }));
-    const reasons = (faults: readonly { outcome: Outcome }[]): string[] =>
+      faults: readonly { place: Place; outcome: FaultOutcome | null }[],
+    ): { place: Place; outcome: FaultOutcome }[] =>
+      faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? untried(why) }));
+    const reasons = (faults: readonly { outcome: FaultOutcome }[]): string[] =>
       faults.flatMap(({ outcome }) => (outcome.result === null ? [outcome.why] : []));
     const hunks = withOutcomes(this.#faults.hunks);
     const mutants = withOutcomes(this.#faults.mutants);
@@ -206,7 +207,7 @@ function sharedVerdicts(runs: TrialRuns): VerdictWithSpec[] {
   return runs.accepted.compared.flatMap(({ after }) => after ?? []);
 }
 
-const untried = (why: string): Outcome => ({ result: null, why });
+const untried = (why: string): FaultOutcome => ({ result: null, why });
 const extension = (path: string): string => /\.\w+$/.exec(path)?.[0] ?? 'script';
 
 function nothingMeasured(why: string): work.TestStrength {

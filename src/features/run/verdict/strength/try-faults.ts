@@ -2,14 +2,14 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { type ChangedSource, changedImportNames, type Hunk, hunkRange, revertCode } from '../core/strength/hunks.ts';
 import { applyMutant, chooseMutants, type Mutant } from '../core/strength/mutants.ts';
-import { type FileCoverage, neverRan, type Outcome } from '../core/strength/strength-summary.ts';
+import { type FileCoverage, neverRan, type FaultOutcome } from '../core/strength/strength-summary.ts';
 import type { FaultRunner } from './fault-runner.ts';
 
 interface Fault<Place> {
   readonly file: ChangedSource;
   readonly place: Place;
   /** Null until it has been tried. */
-  outcome: Outcome | null;
+  outcome: FaultOutcome | null;
 }
 
 type HunkFault = Fault<work.LineRange> & { readonly hunk: Hunk };
@@ -50,8 +50,8 @@ export async function tryFaults(
   likely: LikelyTests,
   unloaded: ReadonlySet<string>,
 ): Promise<Set<string>> {
-  const outcomes = new Map<Fault<unknown>, Outcome>();
-  const revert = (group: readonly HunkFault[], withImports: boolean): Promise<Outcome> => {
+  const outcomes = new Map<Fault<unknown>, FaultOutcome>();
+  const revert = (group: readonly HunkFault[], withImports: boolean): Promise<FaultOutcome> => {
     const files = [...new Set(group.map(({ file }) => file))];
     const edits = files.map((file) => {
       const own = group.flatMap((fault) => (fault.file === file ? [fault.hunk] : []));
@@ -61,7 +61,7 @@ export async function tryFaults(
     return runner.try(edits, [...tests], new Set(files.flatMap((file) => [...changedImportNames(file)])));
   };
   // Preparing a revert takes time in the size of the file, so a file is left once the runner refuses it.
-  const refusals = new Map<ChangedSource, Outcome | null>();
+  const refusals = new Map<ChangedSource, FaultOutcome | null>();
   for (const fault of hunks) {
     if (fault.outcome !== null && !unloaded.has(fault.file.path)) continue;
     const refusal = refusals.get(fault.file) ?? runner.refusal(fault.file.path, likely(fault.file.path));

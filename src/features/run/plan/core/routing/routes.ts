@@ -30,7 +30,7 @@ export interface Route extends AttemptChoice {
   readonly why?: work.RouteReason;
 }
 
-type Run = Pick<work.RunSpec, 'routing' | 'limits'>;
+type RoutingSpec = Pick<work.RunSpec, 'routing' | 'limits'>;
 
 interface Choice extends work.RouteReason {
   readonly first: Estimate;
@@ -43,7 +43,7 @@ interface Choice extends work.RouteReason {
  * agents, of which at least one must be able to take the task.
  */
 export function chooseRoutes(
-  run: Run,
+  run: RoutingSpec,
   agents: readonly work.AgentSpec[],
   task: work.TaskRecord,
   estimates: () => Estimates,
@@ -101,7 +101,7 @@ const REPAIR_DETAIL = 'continues from its rejected diff and the error';
  * - Another agent's takeover is expected to cost less than the repair.
  */
 function chooseAgent(
-  { routing, limits }: Run,
+  { routing, limits }: RoutingSpec,
   task: work.TaskRecord,
   { again, tier }: AttemptChoice,
   all: readonly Estimate[],

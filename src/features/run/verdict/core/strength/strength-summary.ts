@@ -4,7 +4,7 @@ import type { ChangedSource } from './hunks.ts';
 import type { TrialResult } from './trial-outcome.ts';
 
 /** A fault's result, or the reason why it has none. */
-export type Outcome = { readonly result: TrialResult } | { readonly result: null; readonly why: string };
+export type FaultOutcome = { readonly result: TrialResult } | { readonly result: null; readonly why: string };
 
 export type FileCoverage = ReadonlyMap<string, { readonly executable: ReadonlySet<number>; readonly ran: ReadonlySet<number> }>;
 
@@ -41,7 +41,7 @@ export function neverRan(coverage: FileCoverage, path: string, lines: readonly n
 }
 
 export function summarizeTrials<Place>(
-  faults: readonly { readonly place: Place; readonly outcome: Outcome }[],
+  faults: readonly { readonly place: Place; readonly outcome: FaultOutcome }[],
 ): work.Trials<Place> {
   const places = (result: TrialResult): Place[] =>
     faults.flatMap(({ place, outcome }) => (outcome.result === result ? [place] : []));
