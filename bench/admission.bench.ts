@@ -21,7 +21,8 @@ const end: Figure = (served) => Math.max(...served.map(({ endedAt }) => endedAt)
 
 export default function admissionBench(): readonly Measurement[] {
   const requests = conversations(join(process.env.SKEIN_VECTORS ?? '.', 'traces/mooncake-conversation.jsonl'));
-  const [market, fcfs] = [admit(requests, 'market'), admit(requests, 'fcfs')];
+  const market = admit(requests, 'market');
+  const fcfs = admit(requests, 'fcfs');
   if (market.length !== requests.length || fcfs.length !== requests.length) throw new Error('not every request was served');
   const compare = (name: string, figure: Figure, ratio?: number): Measurement => ({
     name,

@@ -60,7 +60,9 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
 
   try {
     const pair = [await start('skein', 'first'), await start('plain', 'first')];
-    const [ours, plain, syncs]: [number[], number[], number[]] = [[], [], []];
+    const ours: number[] = [];
+    const plain: number[] = [];
+    const syncs: number[] = [];
     for (let round = -WARM_UP; round < rounds; round++) {
       const ms: number[] = [];
       for (const server of pair) ms.push(await say(server, 'first', 10).then(({ sentAt, firstAt }) => firstAt - sentAt));
@@ -70,7 +72,8 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
       syncs.push(syncMs(join(top, 'sync')));
     }
     await Promise.all(pair.map((server) => server.stop()));
-    const [loaded, plainLoaded] = [await underLoad('skein'), await underLoad('plain')];
+    const loaded = await underLoad('skein');
+    const plainLoaded = await underLoad('plain');
     const long = await start('skein', 'long');
     const [earlyBytes, lateBytes] = await bytesPerTurn(
       join(top, 'long'),
@@ -121,7 +124,8 @@ async function say({ port }: Server, chat: string, tokens: number, how = 'at onc
   const sentAt = performance.now();
   const sent = request({ host: '127.0.0.1', port, method: 'POST', headers: { 'content-type': 'application/json' } });
   const [response] = (await once(sent.end(JSON.stringify({ id: chat, message })), 'response')) as [IncomingMessage];
-  let [text, firstAt] = ['', 0];
+  let text = '';
+  let firstAt = 0;
   response.setEncoding('utf8').on('data', (chunk: string) => {
     text += chunk;
     if (firstAt === 0 && text.includes('"text-delta"')) firstAt = performance.now();

@@ -19,13 +19,16 @@ interface ScaleRound {
 }
 
 const ROUNDS = 3;
-const [WARM_UP, BATCH, IN_FLIGHT] = [150, 800, 64]; // for each node
+const WARM_UP = 150;
+const BATCH = 800;
+const IN_FLIGHT = 64; // for each node
 const WARM_UPS_MAX = 20;
 
 export default async function clusterBench(): Promise<readonly Measurement[]> {
   requirePeers();
   const bin = compiled();
-  const [skein, dbos]: [Round[], Round[]] = [[], []];
+  const skein: Round[] = [];
+  const dbos: Round[] = [];
   const postgres = { startServer: startPostgres, notCounted: ['pg_wal'] };
   for (let round = 0; round < ROUNDS; round++) {
     skein.push(await measure({ name: 'Skein', module: 'skein', ...postgres }));
@@ -37,7 +40,8 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
     samples: skein.map((one) => one[key]),
     baseline: { name: 'DBOS', samples: dbos.map((one) => one[key]) },
   });
-  const [one, three] = [await scaleRounds(bin, 1), await scaleRounds(bin, 3)];
+  const one = await scaleRounds(bin, 1);
+  const three = await scaleRounds(bin, 3);
   return [
     { ...beside('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
     beside('Latency (p50)', 'ms', 'latencyMs'),
@@ -60,8 +64,10 @@ async function scaleRounds(bin: string, count: number): Promise<ScaleRound[]> {
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-cluster-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
   mkdirSync(join(top, 'data'));
-  const [postgres, broker] = [await startPostgres(join(top, 'data')), await startNats(join(top, 'nats'))];
-  const [store, nats] = [`postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`, `nats://127.0.0.1:${broker.ports[0]}`];
+  const postgres = await startPostgres(join(top, 'data'));
+  const broker = await startNats(join(top, 'nats'));
+  const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
+  const nats = `nats://127.0.0.1:${broker.ports[0]}`;
   const nodes: ChildProcess[] = [];
   try {
     for (let node = 0; node < count; node++)
@@ -94,7 +100,9 @@ async function measureNodes(cluster: { readonly store: string; readonly nats: st
   const client = await skein.connectFleet(cluster);
   let sent = 0;
   const run = async (items: number): Promise<ScaleRound & { readonly nodes: number }> => {
-    const [end, start, memory] = [sent + items, performance.now(), new Map<number, number>()];
+    const end = sent + items;
+    const start = performance.now();
+    const memory = new Map<number, number>();
     const lane = async (): Promise<void> => {
       while (sent < end) {
         const n = sent++;

@@ -55,7 +55,8 @@ async function openGroup(root: string, protocol: ConsensusGroup['protocol'], siz
 
 async function measure(name: string, memory: Memory): Promise<Measurement> {
   await memory.learnWithConsensus({ text: 'the members are connected' }, { timeoutMs: 60_000 });
-  const [samples, plain]: [number[], number[]] = [[], []];
+  const samples: number[] = [];
+  const plain: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const fact = { text: `limit ${round} is 100`, subject: `limit ${round}`, relation: 'is', object: '100' };
     await sleep(150); // the last round's syncs end

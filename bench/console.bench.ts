@@ -39,7 +39,8 @@ export async function compareViews(small: number, large: number): Promise<Measur
     const [getSmall, getLarge] = (await Promise.all(servers.map(clientOf))) as [Get, Get];
     const measurements: Measurement[] = [];
     for (const [name, view] of Object.entries(VIEWS)) {
-      const [samples, baseline]: [number[], number[]] = [[], []];
+      const samples: number[] = [];
+      const baseline: number[] = [];
       // The first round warms up.
       for (let round = 0; round <= ROUNDS; round++) {
         baseline.push(await meanMs(view, getSmall, small));
@@ -62,7 +63,8 @@ export async function compareViews(small: number, large: number): Promise<Measur
 /** The state directory of a stopped fleet that has completed this many messages. */
 async function filled(count: number): Promise<string> {
   const top = join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-console-bench', String(count));
-  const [home, marker] = [join(top, '.skein'), join(top, 'filled')];
+  const home = join(top, '.skein');
+  const marker = join(top, 'filled');
   if (existsSync(marker)) return home;
   rmSync(top, { recursive: true, force: true });
   mkdirSync(top, { recursive: true });

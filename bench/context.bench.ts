@@ -26,7 +26,8 @@ async function run(name: string, tasks: readonly ScriptedTask[], context: object
   const top = repository('bench-context', FILES);
   const counter = await startCounter(dirname(top), Object.values(FILES).join('\n'));
   const failed = Promise.withResolvers<never>();
-  let [all, cached] = [0, 0];
+  let all = 0;
+  let cached = 0;
   const server = await endpoint((response, sent) => {
     const { messages } = sent.body;
     const task = tasks.find(({ id }) => String(messages[1]!.content).includes(`Task ${id}: `))!;
@@ -80,7 +81,8 @@ export default async function bench(): Promise<Measurement[]> {
   const longShared = await run('sharing', long, { share: true, prune: false });
   const longBoth = await run('sharing and pruning', long, { share: true, prune: true });
   const uncached = (tokens: Tokens): number => tokens.uncached;
-  const [SHORT, LONG] = ['20 short tasks, uncached tokens', '2 long tasks, uncached tokens'];
+  const SHORT = '20 short tasks, uncached tokens';
+  const LONG = '2 long tasks, uncached tokens';
   return [
     { ...row(SHORT, uncached, both, neither), target: { ratio: 0.5 } },
     row(SHORT, uncached, shared, neither),

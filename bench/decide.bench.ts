@@ -19,7 +19,8 @@ function bandit(name: string, kind: 'fixed' | 'linear', ours: () => Player, gree
 }
 
 function search(name: string, problem: PlanProblem): Measurement {
-  const [guided, blind] = [plan(problem), plan({ ...problem, heuristic: 'none', maxStates: 1_000_000 })];
+  const guided = plan(problem);
+  const blind = plan({ ...problem, heuristic: 'none', maxStates: 1_000_000 });
   if (!guided.found || !blind.found || guided.cost !== blind.cost) throw new Error(`the two plans for ${name} differ`);
   return {
     name: `States that \`plan\` expands for ${name}`,
@@ -36,7 +37,8 @@ function sizing(chance: number): Measurement {
   const growth = (isLearned: boolean): number[] =>
     SEEDS.map((seed) => {
       const random = seededRandom(`bets ${seed}`);
-      let [state, logWealth] = [sizer.initial, 0];
+      let state = sizer.initial;
+      let logWealth = 0;
       for (const outcome of range(BETS).map(() => (random.chance(chance) ? 1 : -1))) {
         logWealth += Math.log(1 + outcome * (isLearned ? sizer.size(state).size : 0.05));
         state = sizer.learn(state, outcome);

@@ -43,7 +43,8 @@ async function healthyP99(app: RunningFleet, hasPoison: boolean): Promise<number
   for (let n = 0; n < MESSAGES; n++) {
     // oxlint-disable-next-line no-await-in-loop -- sets the rate
     await sleep(Math.max(0, began + n * EVERY_MS - performance.now()));
-    const [isPoison, sent] = [hasPoison && n % 10 === 0, performance.now()];
+    const isPoison = hasPoison && n % 10 === 0;
+    const sent = performance.now();
     const job = { n, isPoison };
     calls.push(isPoison ? app.send(Job, job) : app.call(Job, job).then(() => latencies.push(performance.now() - sent)));
   }
@@ -58,7 +59,10 @@ async function loopMs(app: RunningFleet, waits: number): Promise<number> {
 }
 
 export default async function failuresBench(): Promise<readonly Measurement[]> {
-  const [clean, poisoned, short, long]: [number[], number[], number[], number[]] = [[], [], [], []];
+  const clean: number[] = [];
+  const poisoned: number[] = [];
+  const short: number[] = [];
+  const long: number[] = [];
   await withFleet(loop, (app) => loopMs(app, 500)); // warm-up
   /* oxlint-disable no-await-in-loop -- rounds must not overlap */
   for (let round = 0; round < ROUNDS; round++) {

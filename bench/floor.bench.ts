@@ -8,7 +8,8 @@ const WORKLOAD = { items: 20_000, textChars: 100 };
 
 export default async function floorBench(): Promise<readonly Measurement[]> {
   compiled();
-  const [skein, floor]: [Round[], Round[]] = [[], []];
+  const skein: Round[] = [];
+  const floor: Round[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     skein.push(await measure({ name: 'Skein', module: 'skein' }, WORKLOAD));
     floor.push(await measure({ name: 'the floor', module: 'floor' }, WORKLOAD));

@@ -42,7 +42,8 @@ interface Measured {
 }
 
 async function measured(steps: number, work: () => Promise<unknown>): Promise<Measured> {
-  const [began, before] = [performance.now(), process.cpuUsage()];
+  const began = performance.now();
+  const before = process.cpuUsage();
   await work();
   const { user, system } = process.cpuUsage(before);
   return { rate: (steps * 1000) / (performance.now() - began), cpu: (user + system) / steps };
@@ -103,7 +104,8 @@ export default async function flowBench(): Promise<readonly Measurement[]> {
   try {
     const flow = await openFlow({ name: 'desk', home, takes: [Bar], says: [Note], agents: [watch, write] });
     await through(flow); // warm-up
-    const [ours, plain]: [Measured[], Measured[]] = [[], []];
+    const ours: Measured[] = [];
+    const plain: Measured[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       ours.push(await measured(MESSAGES * STEPS, () => through(flow)));
       plain.push(await inTransactions(join(home, `baseline-${round}.db`)));

@@ -14,7 +14,8 @@ interface Probe extends PhaseResult {
   readonly explainMs: number;
 }
 
-const [SMALL, LARGE] = [100_000, 1_000_000];
+const SMALL = 100_000;
+const LARGE = 1_000_000;
 const WAITING = 100_000;
 const RETAINED = 500_000;
 const ROUNDS = 3;
@@ -43,7 +44,8 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
   try {
     const only = process.env.BENCH_MESSAGES;
     if (only !== undefined) return await measureRetention(node, top, bin, Number(only));
-    const [small, large] = [await probeAfter(0, SMALL), await probeAfter(SMALL, LARGE)];
+    const small = await probeAfter(0, SMALL);
+    const large = await probeAfter(SMALL, LARGE);
     const grown = (name: string, unit: string, key: keyof Probe): Measurement => ({
       name: `${name} after 1,000,000 messages`,
       unit,
@@ -51,7 +53,8 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
       baseline: { name: 'after 100,000', samples: small.map((probe) => probe[key]) },
       target: { ratio: 2 },
     });
-    const [started, reopened] = [await phase('waiting', 'wait', WAITING), await phase('waiting', 'open')];
+    const started = await phase('waiting', 'wait', WAITING);
+    const reopened = await phase('waiting', 'open');
     return [
       grown('Reopening', 'ms', 'openMs'),
       grown('Memory once reopened', 'MB', 'rssMb'),

@@ -74,8 +74,10 @@ export default async function haltBench(): Promise<Measurement[]> {
       agents.stdin!.write(`${what}\n`);
       return JSON.parse(await told(agents)) as T;
     };
-    const [durable, acknowledged]: [number[], number[]] = [[], []];
-    let [parked, late] = [0, 0];
+    const durable: number[] = [];
+    const acknowledged: number[] = [];
+    let parked = 0;
+    let late = 0;
     for (let n = 0; n < HALTS; n++) {
       // oxlint-disable no-await-in-loop -- one halt after another
       const { target } = await ask<Parked>('park');

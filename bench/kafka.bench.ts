@@ -20,7 +20,8 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
         'orders',
         batch.map((one) => JSON.stringify(one)),
       );
-    const [source, direct]: [number[], number[]] = [[], []];
+    const source: number[] = [];
+    const direct: number[] = [];
     for (let round = 0; round <= rounds; round++) {
       source.push(
         await measure(orders, [{ contract: Order, kafka: { brokers: broker.brokers }, topic: 'orders', name: `round-${round}` }]),
@@ -46,7 +47,9 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
 /** A source's time includes connecting to the broker. */
 async function measure(orders: readonly { n: number }[][], sources: readonly KafkaTopic[]): Promise<number> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-kafka-'));
-  const [count, seen, all] = [orders.length * BATCH, new Set<number>(), Promise.withResolvers<void>()];
+  const count = orders.length * BATCH;
+  const seen = new Set<number>();
+  const all = Promise.withResolvers<void>();
   const take = agent('take', { inputs: [Order] }, ({ n }) => {
     if (seen.add(n).size === count) all.resolve();
   });

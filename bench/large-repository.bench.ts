@@ -22,7 +22,8 @@ export default async function largeRepositoryBench(): Promise<readonly Measureme
   try {
     const bin = compiled();
     const top = createRepository(join(home, 'repository'));
-    const [skein, worktree]: [number[], number[]] = [[], []];
+    const skein: number[] = [];
+    const worktree: number[] = [];
     for (let round = 1; round <= ROUNDS; round++) {
       const env = { ...process.env, GIT_CONFIG_GLOBAL: '/dev/null', SKEIN_CACHE: join(home, `cache-${round}`) };
       await setTimeout(PAUSE_MS);
@@ -49,7 +50,8 @@ function succeeded(ran: Ran): Ran {
 
 /** A PATH whose `rm` records its CPU time: the kernel does not charge a process that outlives Skein to Skein's parent. */
 function timedDeletions(folder: string): { readonly path: string; cpuSeconds(): Promise<number> } {
-  const [log, real] = [join(folder, 'log'), execFileSync('/bin/sh', ['-c', 'command -v rm'], { encoding: 'utf8' }).trim()];
+  const log = join(folder, 'log');
+  const real = execFileSync('/bin/sh', ['-c', 'command -v rm'], { encoding: 'utf8' }).trim();
   const script = `#!/bin/sh\necho start >>'${log}'; ${real} "$@"; code=$?; times >>'${log}'; echo end >>'${log}'; exit $code\n`;
   mkdirSync(folder);
   writeFileSync(join(folder, 'rm'), script, { mode: 0o755 });

@@ -103,7 +103,8 @@ async function wardenRows(): Promise<Measurement[]> {
       delay.disable();
       return delay.percentile(99) / 1e6;
     };
-    const [baseline, samples]: [number[], number[]] = [[], []];
+    const baseline: number[] = [];
+    const samples: number[] = [];
     for (let round = 0; round < 3; round++) {
       baseline.push(await delayMs(false));
       samples.push(await delayMs(true));

@@ -26,8 +26,12 @@ const LINKS = [
 ];
 const jitterOf = (delayMs: number): number => 2 + delayMs / 20;
 const LINK_MS_MAX = Math.max(...LINKS.map(({ delayMs }) => delayMs + jitterOf(delayMs)));
-const [WINDOW_MS, MARGIN_MS, QUORUM] = [50, 100, 0.99];
-const [WARM_UPS, ROUNDS, BASELINE_ROUNDS] = [2, 5, 3];
+const WINDOW_MS = 50;
+const MARGIN_MS = 100;
+const QUORUM = 0.99;
+const WARM_UPS = 2;
+const ROUNDS = 5;
+const BASELINE_ROUNDS = 3;
 const SETTLE_MS = 5000; // for the pings that measure the clocks
 
 interface Cluster {
@@ -79,7 +83,8 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
       return rounds;
     };
     const bytes = ((await idleBytes(cluster)) - few.heap) / (MEMBERS - 2 * LINKS.length);
-    const [instant, mixed] = [await compare('instant'), await compare('mixed')];
+    const instant = await compare('instant');
+    const mixed = await compare('mixed');
     const summarized = await summarize(cluster);
     const names = { receipt: 'act on receipt', fixed: 'fixed safe T' };
     const row = (name: string, rounds: typeof mixed, key: keyof Round, baseline: keyof typeof names): Measurement => ({
@@ -134,9 +139,12 @@ async function withCluster<T>(members: number, use: (cluster: Cluster) => Promis
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-members-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
   mkdirSync(join(top, 'data'));
-  const [postgres, broker] = [await startPostgres(join(top, 'data')), await startNats(join(top, 'nats'))];
-  const [store, epochMs] = [`postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`, Date.now() - machineMs()];
-  const [children, relays]: [ChildProcess[], Relay[]] = [[], []];
+  const postgres = await startPostgres(join(top, 'data'));
+  const broker = await startNats(join(top, 'nats'));
+  const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
+  const epochMs = Date.now() - machineMs();
+  const children: ChildProcess[] = [];
+  const relays: Relay[] = [];
   const start = async (name: string, port: number, count: number, offsetMs: number): Promise<ChildProcess> => {
     const nats = `nats://127.0.0.1:${port}`;
     const settings: NodeSettings = { name, home: join(top, name), store, nats, members: count, clockMs: epochMs + offsetMs };

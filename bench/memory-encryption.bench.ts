@@ -52,7 +52,8 @@ function measure(crypto: Crypto, sealed: boolean, reads: boolean): Figures {
   const records = Array.from({ length: RECORDS }, () =>
     Object.entries(makeRecord(random)).map(([field, set]) => ({ field, set })),
   );
-  const [from, to] = [scopeOf(crypto, sealed, true), scopeOf(crypto, sealed, reads)];
+  const from = scopeOf(crypto, sealed, true);
+  const to = scopeOf(crypto, sealed, reads);
   const opened = openWriter(from, crypto.keyPair(new Uint8Array(32).fill(1)), 0);
   if (!opened.ok) throw new Error(opened.message);
   const { writer } = opened;

@@ -21,7 +21,9 @@ interface Size {
   readonly probes: readonly Probe[];
 }
 
-const [SMALL, LARGE, HUGE] = [5000, 50_000, 500_000];
+const SMALL = 5000;
+const LARGE = 50_000;
+const HUGE = 500_000;
 const ROUNDS = 5;
 const PHASE = join(import.meta.dirname, 'memory/scale.ts');
 
@@ -53,7 +55,9 @@ export default async function memoryScaleBench(): Promise<readonly Measurement[]
     return { count: to.toLocaleString('en-US'), filled, perSecond, disk: bytesIn(home) / textBytes, probes };
   };
   try {
-    const [small, large, huge] = [await grow(0, SMALL), await grow(SMALL, LARGE), await grow(LARGE, HUGE)];
+    const small = await grow(0, SMALL);
+    const large = await grow(SMALL, LARGE);
+    const huge = await grow(LARGE, HUGE);
     return [...compared(large, small, true), ...compared(huge, small, false)];
   } finally {
     rmSync(top, { recursive: true, force: true });

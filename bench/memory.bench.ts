@@ -225,7 +225,8 @@ function sessionBytes(a: Scope, b: Scope): number {
   // The first one names the scope; from then on it has a number.
   for (let round = 0; round < 2; round++) {
     bytes = 0;
-    let [to, way] = [1, [...sides[0].sync(SCOPE, NOW * 1.5)]];
+    let to = 1;
+    let way = [...sides[0].sync(SCOPE, NOW * 1.5)];
     for (; way.length > 0; to = 1 - to) {
       for (const each of way) bytes += each.length + 1;
       way = way.flatMap((each) => [...sides[to]!.receive(each, NOW * 1.5).send]);

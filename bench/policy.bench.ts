@@ -65,7 +65,8 @@ export default async function policyBench(): Promise<Measurement[]> {
   const { index } = compiled;
 
   const json = Array.from({ length: REQUESTS }, (): CedarRequest => {
-    const [user, action] = [`u${random.below(300)}`, random.below(10)];
+    const user = `u${random.below(300)}`;
+    const action = random.below(10);
     const owner = random.below(3) === 0 ? user : 'u0';
     const principal = {
       uid: { type: 'Agent', id: user },
@@ -109,7 +110,8 @@ export default async function policyBench(): Promise<Measurement[]> {
   const reference = engine.reference(parsed.policies);
   const compared = json.slice(0, ENGINE_REQUESTS);
   const differing = compared.filter((request, i) => {
-    const [theirs, ours] = [reference(request), decide(index, requests[i]!)];
+    const theirs = reference(request);
+    const ours = decide(index, requests[i]!);
     return !theirs.ok || theirs.decision !== ours.cedar || theirs.reasons.toSorted().join() !== ours.reasons.toSorted().join();
   }).length;
 

@@ -18,7 +18,9 @@ import { machineMs, type NodeSettings, USES_SOURCE } from './remote-members/work
 const MEMBERS = Number(process.env.BENCH_MEMBERS ?? 30_000);
 const CONNECTIONS = Math.min(MEMBERS, Number(process.env.BENCH_CONNECTIONS ?? 600));
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 10);
-const [PROCESSES, MULTIPLEXED_MAX, WINDOW_MS] = [3, 1_100, 50];
+const PROCESSES = 3;
+const MULTIPLEXED_MAX = 1_100;
+const WINDOW_MS = 50;
 const SETTLE_MS = 3_000; // for the pings that measure the clocks
 /** The time that counts for a cascade or a recovery that did not succeed. */
 const FAILED_MS = 90_000;
@@ -126,8 +128,10 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-remote-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
   mkdirSync(join(top, 'data'));
-  const [postgres, broker] = [await startPostgres(join(top, 'data')), await startNats(join(top, 'nats'))];
-  const [store, nats] = [`postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`, `nats://127.0.0.1:${broker.ports[0]}`];
+  const postgres = await startPostgres(join(top, 'data'));
+  const broker = await startNats(join(top, 'nats'));
+  const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
+  const nats = `nats://127.0.0.1:${broker.ports[0]}`;
   const children: ChildProcess[] = [];
   const start = async (file: string, settings?: NodeSettings): Promise<ChildProcess> => {
     const child = fork(join(import.meta.dirname, 'remote-members', file), [JSON.stringify(settings ?? null)], {
@@ -144,9 +148,11 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
     const root = await startNode('a');
     await order(root, 'active'); // the first node that uses the mesh becomes its root
     const nodes = [root, ...(await Promise.all(['b', 'c'].map(startNode)))];
-    const [urls, token] = [await Promise.all(nodes.map((node) => order(node, 'origin'))), await order(root, 'token')];
+    const urls = await Promise.all(nodes.map((node) => order(node, 'origin')));
+    const token = await order(root, 'token');
     const processes = await Promise.all(Array.from({ length: PROCESSES }, () => start('members.ts')));
-    const [own, multiplexed] = [split(CONNECTIONS, PROCESSES), split(MEMBERS - CONNECTIONS, PROCESSES)];
+    const own = split(CONNECTIONS, PROCESSES);
+    const multiplexed = split(MEMBERS - CONNECTIONS, PROCESSES);
     let joined = 0;
     await Promise.all(
       processes.map((child, i) => {

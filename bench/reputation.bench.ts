@@ -38,7 +38,8 @@ const successRate: Rule = (history) =>
 
 const ratingsAlone: Rule = (history) => {
   const edges = history.flatMap(({ agent, landing }) => landing?.builtOn.map((id) => [agent, history[Number(id)]!.agent]) ?? []);
-  const [from, to] = [edges.map(([rater]) => Number(rater)), edges.map(([, rated]) => Number(rated))];
+  const from = edges.map(([rater]) => Number(rater));
+  const to = edges.map(([, rated]) => Number(rated));
   return [...eigenTrust({ peers: AGENTS.length, from, to, value: edges.map(() => 1), pretrust: AGENTS.map(() => 1) })];
 };
 
@@ -47,7 +48,10 @@ function failedPercent(world: World, rule: Rule, seed: number): number {
   const history: AttemptHistory[] = [];
   for (let task = 0; task < TASKS; task++) {
     const at = (task * DAY_MS) / TASKS_PER_DAY;
-    const [explores, anyone, luck, tie] = [random.chance(0.1), random.below(AGENTS.length), random.unit(), random.unit()];
+    const explores = random.chance(0.1);
+    const anyone = random.below(AGENTS.length);
+    const luck = random.unit();
+    const tie = random.unit();
     const ratings = rule(history, at);
     const best = ratings.flatMap((rating, i) => (rating === Math.max(...ratings) ? [i] : []));
     const chosen = explores ? anyone : best[Math.floor(tie * best.length)]!;

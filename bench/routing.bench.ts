@@ -19,7 +19,9 @@ function by(rule: (replicas: readonly Replica[]) => Policy): Outcome {
 }
 
 export default function routingBench(): readonly Measurement[] {
-  const [skein, robin, sglang] = [by(() => ours(SERVERS, CACHE_BLOCKS)), by(roundRobin), by(threshold)];
+  const skein = by(() => ours(SERVERS, CACHE_BLOCKS));
+  const robin = by(roundRobin);
+  const sglang = by(threshold);
   const misconfigured = by(() => ours(SERVERS, 100 * CACHE_BLOCKS));
   const latency = (name: string, outcome: Outcome, baseline: string, other: Outcome, ratio: number): Measurement => ({
     name,

@@ -81,7 +81,8 @@ export default async function runOverheadBench(): Promise<readonly Measurement[]
         rounds.push(await measureRound(join(home, `${workload.tasks}-${round}`), workload, bin, env));
       return rounds;
     };
-    const [go, trivial] = [await measure(GO), await measure(TRIVIAL)];
+    const go = await measure(GO);
+    const trivial = await measure(TRIVIAL);
     return [cpuRow(TRIVIAL, trivial), ...memoryRows(TRIVIAL, trivial), cpuRow(GO, go)];
   } finally {
     rmSync(home, { recursive: true, force: true });

@@ -25,7 +25,8 @@ export default async function shardsBench(): Promise<readonly Measurement[]> {
       if (done.exitCode !== 0) throw new Error(`${shards} idle shards exited with ${done.exitCode}: ${done.stderr}`);
       return JSON.parse(done.stdout) as Cost;
     };
-    const [few, many]: [Cost[], Cost[]] = [[], []];
+    const few: Cost[] = [];
+    const many: Cost[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       few.push(await measure(3, round));
       many.push(await measure(30, round));

@@ -15,7 +15,8 @@ export default async function startBench(): Promise<readonly Measurement[]> {
     const top = smallPackage(home, 'true');
     const env = { ...process.env, SKEIN_CACHE: join(home, 'cache'), NODE_COMPILE_CACHE: join(home, 'compiled') };
     await run([process.execPath, bin, 'run', '--json'], top, env); // so that `status` and `verify` have a run to read
-    const [empty, both] = [join(home, 'empty'), join(home, 'both')];
+    const empty = join(home, 'empty');
+    const both = join(home, 'both');
     for (const directory of [empty, both]) mkdirSync(directory);
     const withFleet = smallPackage(both, 'true');
     await run([process.execPath, bin, 'run', '--json'], withFleet, env);

@@ -23,7 +23,9 @@ export default async function toolLoopBench({ rounds = 5, turns = 500 } = {}): P
     if (status !== 0) throw new Error(`the ${kind} run has failed: ${stderr}`);
     return JSON.parse(stdout) as Run;
   };
-  const [plain, ours, resumed]: [Run[], Run[], Run[]] = [[], [], []];
+  const plain: Run[] = [];
+  const ours: Run[] = [];
+  const resumed: Run[] = [];
   try {
     for (let round = 0; round < rounds; round++) {
       plain.push(run('plain', ''));

@@ -45,7 +45,8 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
   let exports = 0;
   const collector = createServer((request, response) => request.resume().on('end', () => response.end(() => (exports += 1))));
   const up = async (name: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Up> => {
-    const [home, log] = [join(directory, name), join(directory, `${name}.log`)];
+    const home = join(directory, name);
+    const log = join(directory, `${name}.log`);
     const child = spawn(process.execPath, [program, 'up', 'fleet.mjs', '--home', home, ...args], {
       cwd: directory,
       env: { PATH: process.env['PATH'], XDG_RUNTIME_DIR: process.env['XDG_RUNTIME_DIR'], ...env },

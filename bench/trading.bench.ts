@@ -10,7 +10,8 @@ import type { Performance } from '../examples/trading/statistics.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 export default async function tradingBench(): Promise<readonly Measurement[]> {
-  const [prices, directory] = [loadPrices(), mkdtempSync(join(tmpdir(), 'skein-trading-'))];
+  const prices = loadPrices();
+  const directory = mkdtempSync(join(tmpdir(), 'skein-trading-'));
   const backtest = await runBacktest(prices.sessions, { directory, seed: DEFAULT_SEED, say: () => {} }).finally(() =>
     rmSync(directory, { recursive: true, force: true }),
   );

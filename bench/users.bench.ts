@@ -21,7 +21,8 @@ function measure(users: number): UserFigures {
 }
 
 export default async function usersBench(): Promise<readonly Measurement[]> {
-  const [few, many] = [measure(5000), measure(50_000)];
+  const few = measure(5000);
+  const many = measure(50_000);
   const compared = (name: string, figure: 'recall' | 'erase'): Measurement => ({
     name: `${name} among 50,000`,
     unit: 'ms',

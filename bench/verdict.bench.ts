@@ -189,7 +189,9 @@ async function defaultCost(issues: readonly Issue[], results: string): Promise<M
   for (const issue of issues) {
     const replay = new Replay(issue, join(results, 'timed'));
     const patch = issue.patches.find(({ isRight }) => isRight) ?? issue.patches[0]!;
-    const [on, off, check] = [await replay.alone(patch), await replay.alone(patch, false), await replay.testsAlone(patch)];
+    const on = await replay.alone(patch);
+    const off = await replay.alone(patch, false);
+    const check = await replay.testsAlone(patch);
     if (on.task.evidence !== undefined) samples.push((on.cpuSeconds - off.cpuSeconds) / check.cpuSeconds);
   }
   return { name: 'CPU time that the default measurements add', unit: 'runs of the checks', samples, target: { value: 2 } };

@@ -24,7 +24,8 @@ interface GitHub extends AsyncDisposable {
 
 const STAND_IN = new URL('../test/features/forges/github-server.ts', import.meta.url);
 const ALL = Number(process.env.BENCH_TICKETS ?? 1000); // about 1.5 s each on two cores
-const [FIRST, OPEN] = [ALL / 10, ALL / 2];
+const FIRST = ALL / 10;
+const OPEN = ALL / 2;
 const HISTORY = ['hosts', 'memory', 'policy', 'reputation', 'witness'];
 const IDLE_POLLS = 2;
 const SETTLE_MS = 10_000;
@@ -37,7 +38,8 @@ agents: { script: { command: echo done > change.txt, price: 0 } }\n`;
 export default async function watchBench(): Promise<readonly Measurement[]> {
   const bin = compiled();
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-watch-'));
-  const [bare, clone] = [join(top, 'shop.git'), join(top, 'shop')];
+  const bare = join(top, 'shop.git');
+  const clone = join(top, 'shop');
   mkdirSync(clone);
   writeFileSync(join(clone, 'skein.yaml'), SETTINGS);
   const setUp = `echo shop > README; git init -qb main; git add -A; git -c user.name=b -c user.email=b@localhost commit -qm first
@@ -53,7 +55,8 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const states = new Map<string, string>();
-  let [isGreen, problem] = [true, ''];
+  let isGreen = true;
+  let problem = '';
   createInterface(service.stdout).on('line', (line) => {
     const { ticket, state, level } = JSON.parse(line) as { ticket?: string; state: string; level: string };
     if (ticket !== undefined) states.set(ticket, state);
@@ -92,11 +95,12 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
   };
   /** Resolves when a poll begins after a pause. */
   const nextPoll = async (): Promise<{ at: number; cpu: number; requests: number; points: number }> => {
-    for (let [seen, since] = [github.usage.requests, Date.now()]; ; await sleep(100)) {
+    for (let seen = github.usage.requests, since = Date.now(); ; await sleep(100)) {
       const now = { at: Date.now(), cpu: cpuMs(), requests: seen, points: github.usage.graphql };
       if (github.usage.requests === seen) continue;
       if (now.at - since > SETTLE_MS) return now;
-      [seen, since] = [github.usage.requests, now.at];
+      seen = github.usage.requests;
+      since = now.at;
     }
   };
   try {

@@ -9,11 +9,13 @@ type Part = Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStr
 const TOKEN_MS = 20;
 const [kind, home = '', streams] = process.argv.slice(2);
 const allStarted = Promise.withResolvers<void>();
-let [started, startedAt] = [0, 0];
+let started = 0;
+let startedAt = 0;
 
 /** The user's text is a number of tokens. With `paced` they come at 50 a second, once all streams have started. */
 async function* answer(request: string): AsyncGenerator<Part> {
-  const [tokens, isPaced] = [Number.parseInt(request), request.includes('paced')];
+  const tokens = Number.parseInt(request);
+  const isPaced = request.includes('paced');
   if (isPaced && (started += 1) === Number(streams)) {
     startedAt = Date.now();
     allStarted.resolve();

@@ -38,10 +38,8 @@ export function scriptedTasks(count: number, others: number): ScriptedTask[] {
     const [path] = candidates.splice(random.below(candidates.length), 1) as [string];
     const [line, name] = EXPORTED.exec(FILES[path]!)!;
     const edit = (old: string, mark: string): Reply => ['edit', { path, old, new: `/** ${mark} */\n${line}` }];
-    const [read, check]: [Reply, Reply] = [
-      ['read', { path }],
-      ['check', {}],
-    ];
+    const read: Reply = ['read', { path }];
+    const check: Reply = ['check', {}];
     const mistake = [edit(line, '@depreciated'), check, read, edit(`/** @depreciated */\n${line}`, '@deprecated')];
     return {
       id: `task-${i + 1}`,

@@ -25,7 +25,8 @@ export function askModel(port: number, path: string, member: string, signal: Abo
 
 /** Makes all calls at once, and aborts the last percent. */
 export async function plainCalls(port: number, path: string, members: readonly string[]): Promise<Plain> {
-  const [p95, p99] = [Math.ceil((members.length * 95) / 100), Math.ceil((members.length * 99) / 100)];
+  const p95 = Math.ceil((members.length * 95) / 100);
+  const p99 = Math.ceil((members.length * 99) / 100);
   const times: number[] = [];
   const open = new Set<AbortController>();
   const started = performance.now();

@@ -2,7 +2,9 @@
 import { joinMesh } from '../../src/entry/index.ts';
 import { AskMembers, askModel, plainCalls } from './calls.ts';
 
-const [home, port, count] = [process.argv[2]!, Number(process.argv[3]), Number(process.argv[4])];
+const home = process.argv[2]!;
+const port = Number(process.argv[3]);
+const count = Number(process.argv[4]);
 const members = Array.from({ length: count }, (_, i) => `member-${i}`);
 
 await joinMesh({

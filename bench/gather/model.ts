@@ -6,7 +6,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { sha256Hex } from '../../src/core/kernel/index.ts';
 
-const [LATENCY_MS_MIN, LATENCY_MS_MAX, SHAPE] = [100, 8_000, 1.5];
+const LATENCY_MS_MIN = 100;
+const LATENCY_MS_MAX = 8_000;
+const SHAPE = 1.5;
 const WARM_UP_MS = 500; // long enough for every caller to need a connection of its own
 const ANSWER = 'A model would write about this much. '.repeat(14);
 

@@ -13,7 +13,8 @@ const { agent, defineContract, fleet, Type } = (await import(
 )) as typeof Skein;
 const [home, phase, ...numbers] = process.argv.slice(2) as [string, string, ...string[]];
 const schema = Type.Object({ n: Type.Integer(), text: Type.String() });
-const [Work, Wait] = [defineContract('work', schema), defineContract('wait', schema)];
+const Work = defineContract('work', schema);
+const Wait = defineContract('wait', schema);
 const agents = [
   agent('work', { inputs: [Work], concurrency: IN_FLIGHT }, async ({ n }, ctx) => void (await ctx.step('double', () => 2 * n))),
   agent('wait', { inputs: [Wait], concurrency: IN_FLIGHT }, async (_, ctx) => void (await ctx.waitForSignal('go'))),

@@ -22,7 +22,8 @@ const EXPIRED_MS = 2 * 24 * 3_600_000;
 const LEFT_MAX = 40;
 const EXPIRY_MS_MAX = 3_600_000;
 
-const [home, count] = [process.argv[2]!, Number(process.argv[3])];
+const home = process.argv[2]!;
+const count = Number(process.argv[3]);
 const realNow = Date.now;
 let aheadMs = count === 0 ? EXPIRED_MS : 0;
 Date.now = () => realNow() + aheadMs;
@@ -31,7 +32,8 @@ const { agent, defineContract, fleet, Type } = (await import(
   new URL('../../dist/entry/index.js', import.meta.url).href
 )) as typeof Skein;
 const schema = Type.Object({ n: Type.Integer(), text: Type.String() });
-const [Work, Visit] = [defineContract('work', schema), defineContract('visit', schema, { user: 'n', orderingKey: 'n' })];
+const Work = defineContract('work', schema);
+const Visit = defineContract('visit', schema, { user: 'n', orderingKey: 'n' });
 const agents = [
   agent('work', { inputs: [Work], concurrency: IN_FLIGHT }, ({ n }, ctx) => ctx.step('double', () => 2 * n)),
   agent('visit', { inputs: [Visit], concurrency: IN_FLIGHT, state: '' }, ({ text }, ctx) => ctx.setState(text)),

@@ -48,7 +48,8 @@ export async function measureRetention(
     return samples;
   };
   const small = Math.round(large / 10);
-  const [before, after] = [await measure(small), await measure(large)];
+  const before = await measure(small);
+  const after = await measure(large);
   return (Object.keys(FIGURES) as Figure[]).map((figure) => ({
     name: `With a retention, after ${large.toLocaleString('en')} messages: ${FIGURES[figure][0]}`,
     unit: FIGURES[figure][1],

@@ -157,7 +157,8 @@ export function automergePeer(records: readonly Made[], editsA: readonly Pending
   b = edit(b, editsB);
   const meet = (): readonly Uint8Array[] => {
     const sent: Uint8Array[] = [];
-    let [ofA, ofB] = [Automerge.initSyncState(), Automerge.initSyncState()];
+    let ofA = Automerge.initSyncState();
+    let ofB = Automerge.initSyncState();
     for (let busy = true; busy;) {
       const [nextA, toB] = Automerge.generateSyncMessage(a, ofA);
       ofA = nextA;
@@ -196,7 +197,8 @@ export function automergePeer(records: readonly Made[], editsA: readonly Pending
 }
 
 function sizes(sent: readonly Uint8Array[]): { readonly bytes: number; readonly compressed: number } {
-  let [bytes, compressed] = [0, 0];
+  let bytes = 0;
+  let compressed = 0;
   for (const each of sent) {
     bytes += each.length;
     compressed += Math.min(each.length, squeezed(each));

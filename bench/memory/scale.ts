@@ -25,7 +25,8 @@ if (phase === 'open') {
   if (memory.get(found[0]?.id ?? '')?.text !== sentence(0)) throw new Error('recall did not find the first memory');
 }
 const [from = 1, to = 2] = numbers.map(Number);
-let [next, textBytes] = [from, 0];
+let next = from;
+let textBytes = 0;
 const lane = async (): Promise<void> => {
   while (next < to) {
     const text = sentence(next++);

@@ -3,7 +3,8 @@ import { seededRandom } from '../../src/core/kernel/random.ts';
 
 const VOCABULARY = 30_000;
 const CHARS_MIN = 132;
-const [CONSONANTS, VOWELS] = ['bcdfghklmnprstvz', 'aeiou'];
+const CONSONANTS = 'bcdfghklmnprstvz';
+const VOWELS = 'aeiou';
 
 export function sentence(n: number): string {
   const random = seededRandom(`sentence ${n}`);

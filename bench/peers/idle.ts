@@ -10,7 +10,8 @@ import { cpuSecondsOf } from './resources.ts';
 import { type Server, startPostgres, startSkein } from './servers.ts';
 
 const SETTLE_MS = 30_000; // V8 collects the garbage of the start in this time
-const [ROUNDS, ROUND_MS] = [3, 20_000];
+const ROUNDS = 3;
+const ROUND_MS = 20_000;
 const EMBEDDED = `const { default: definition } = await import(${JSON.stringify(new URL('fleet.ts', import.meta.url).href)});
 await definition.open({ home: process.argv[1] });
 console.log('open');`;
@@ -31,7 +32,8 @@ export async function measureIdle(): Promise<Measurement[]> {
     }).map(([name, { pid }]) => ({ name, pid, samples: [] as number[] }));
     await sleep(SETTLE_MS);
     for (let round = 0; round < ROUNDS; round++) {
-      const [began, before] = [performance.now(), fleets.map(({ pid }) => cpuSecondsOf(pid))];
+      const began = performance.now();
+      const before = fleets.map(({ pid }) => cpuSecondsOf(pid));
       await sleep(ROUND_MS);
       const seconds = (performance.now() - began) / 1000;
       for (const [i, { pid, samples }] of fleets.entries()) samples.push((100 * (cpuSecondsOf(pid) - before[i]!)) / seconds);

@@ -43,7 +43,8 @@ export async function startPostgres(directory: string): Promise<Server> {
 /** The pipeline's fleet in `skein up`, with its HTTP API. */
 export async function startSkein(directory: string, flags: readonly string[] = []): Promise<Server> {
   const ports = await freePorts(1);
-  const [bin, module] = [join(import.meta.dirname, '../../dist/surfaces/cli/bin.js'), join(import.meta.dirname, 'fleet.ts')];
+  const bin = join(import.meta.dirname, '../../dist/surfaces/cli/bin.js');
+  const module = join(import.meta.dirname, 'fleet.ts');
   const args = [bin, 'up', module, '--home', directory, '--listen', String(ports[0]), ...flags];
   const server = await start(process.execPath, args, ports, directory);
   const deadline = performance.now() + START_MS_MAX;

@@ -18,7 +18,8 @@ async function runItems(width: number, count: number): Promise<number[]> {
   const latencies: number[] = [];
   const lane = async (): Promise<void> => {
     while (items < end) {
-      const [item, start] = [createItem(items++, textChars), performance.now()];
+      const item = createItem(items++, textChars);
+      const start = performance.now();
       const result = await pipeline.run(item);
       if (result.id !== item.id || result.n !== STEPS.length) throw new Error(`wrong result: ${JSON.stringify(result)}`);
       latencies.push(performance.now() - start);
@@ -30,7 +31,8 @@ async function runItems(width: number, count: number): Promise<number[]> {
 
 await runItems(CONCURRENCY, few);
 // The parent's descendants are this process and the server.
-const [cpuBefore, start] = [cpuSecondsBelow(process.ppid), performance.now()];
+const cpuBefore = cpuSecondsBelow(process.ppid);
+const start = performance.now();
 await runItems(CONCURRENCY, batch);
 const itemsPerSecond = (batch * 1000) / (performance.now() - start);
 const cpuMs = ((cpuSecondsBelow(process.ppid) - cpuBefore) * 1000) / batch;

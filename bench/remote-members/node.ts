@@ -9,7 +9,9 @@ const { processSurface } = await load<typeof Cli>('surfaces/cli/index');
 const { openAccess, serveApi } = await load<typeof Http>('surfaces/http/index');
 
 const { clockMs, ...place } = JSON.parse(process.argv[2]!) as NodeSettings;
-const [QUORUM, WINDOW_MS, TIMEOUT_MS] = [0.95, 50, 10_000];
+const QUORUM = 0.95;
+const WINDOW_MS = 50;
+const TIMEOUT_MS = 10_000;
 const Switch = defineContract(SWITCH, Type.Object({}));
 const Vote = defineContract(VOTE, Type.Object({ round: Type.Integer() }), { result: Type.Boolean() });
 

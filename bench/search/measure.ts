@@ -23,8 +23,13 @@ export interface Setting {
   readonly whileLocked: (work: () => Promise<number>) => Promise<number>;
 }
 
-const [SMALL, LARGE] = [10_000, Number(process.env.BENCH_MESSAGES ?? 1_000_000)];
-const [SEARCHES, WINDOWS, WINDOW_MS, IN_FLIGHT, PER_BATCH] = [25, 5, 3000, 128, 2000];
+const SMALL = 10_000;
+const LARGE = Number(process.env.BENCH_MESSAGES ?? 1_000_000);
+const SEARCHES = 25;
+const WINDOWS = 5;
+const WINDOW_MS = 3000;
+const IN_FLIGHT = 128;
+const PER_BATCH = 2000;
 const PER_USER = 10;
 
 const Order = defineContract('order', Type.Object({ email: Type.String(), cart: Type.String() }), {
@@ -69,16 +74,19 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
     await searchMessages(deployment, name, {}, { limit: 1 });
     await fill((await requireFleet(deployment, name)).source.partitions[0]!, size, start);
     return async (filter: (typeof FILTERS)[string], round: number): Promise<number> => {
-      const [n, started] = [(size / SEARCHES) * round + 201, performance.now()];
+      const n = (size / SEARCHES) * round + 201;
+      const started = performance.now();
       const { items, notes } = await searchMessages(deployment, name, filter(n, size, start), { limit: 50 });
       if (items.length === 0 || notes.length > 0) throw new Error(`the search for message ${n} failed: ${notes.join()}`);
       return performance.now() - started;
     };
   };
-  const [small, large] = [await prepare('small', SMALL), await prepare('large', LARGE)];
+  const small = await prepare('small', SMALL);
+  const large = await prepare('large', LARGE);
   const measurements: Measurement[] = [];
   for (const [name, filter] of Object.entries(FILTERS)) {
-    const [few, samples]: [number[], number[]] = [[], []];
+    const few: number[] = [];
+    const samples: number[] = [];
     for (let round = 0; round < SEARCHES; round++) {
       few.push(await small(filter, round));
       samples.push(await large(filter, round));
@@ -99,9 +107,11 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
 async function fill(partition: PartitionReader, size: number, start: number): Promise<void> {
   const tables = partition.openSearch();
   for (let from = 0; from < size; from += PER_BATCH) {
-    const [{ revision, at, state }, batch] = [await tables.head(), new IndexBatch([], 0)];
+    const { revision, at, state } = await tables.head();
+    const batch = new IndexBatch([], 0);
     for (let n = from; n < from + PER_BATCH; n++) {
-      const [item, user] = [`ship/${messageId(n)}`, `user${n % (size / PER_USER)}@example.com`];
+      const item = `ship/${messageId(n)}`;
+      const user = `user${n % (size / PER_USER)}@example.com`;
       const labels = { key: `cart-${n}`, user, attributes: { plan: n % 3 === 0 ? 'pro' : 'free' } };
       const error = n % 100 === 0 ? `courier answered 503 for ${user}` : undefined;
       const entry: Entry = { agent: 'ship', type: Order.type, state: 'running', ...labels, error };
@@ -141,12 +151,14 @@ async function measureCost({ open, whileLocked }: Setting, deployments: Deployme
     }
   });
   const window = async (): Promise<number> => {
-    const [before, started] = [load.sent, performance.now()];
+    const before = load.sent;
+    const started = performance.now();
     await sleep(WINDOW_MS);
     return ((load.sent - before) * 1000) / (performance.now() - started);
   };
   await sleep(3 * WINDOW_MS); // until the indexer has started
-  const [blocked, working]: [number[], number[]] = [[], []];
+  const blocked: number[] = [];
+  const working: number[] = [];
   for (let round = 0; round < WINDOWS; round++) {
     blocked.push(await whileLocked(window));
     await sleep(2000); // the indexer takes the wait for work, and rests

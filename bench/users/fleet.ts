@@ -19,7 +19,8 @@ const app = await fleet({ name: 'desk', agents: [desk] }).open({ home });
 async function timed(rounds: number, work: (user: string) => Promise<boolean>): Promise<number[]> {
   const samples: number[] = [];
   for (let round = 0; round < rounds; round++) {
-    const [user, start] = [`user ${Math.floor(((round + 0.5) * users) / rounds)}`, performance.now()];
+    const user = `user ${Math.floor(((round + 0.5) * users) / rounds)}`;
+    const start = performance.now();
     if (!(await work(user))) throw new Error(`the result for ${user} is wrong`);
     samples.push(performance.now() - start);
   }

@@ -9,7 +9,9 @@ import { Resolved, Ticket } from './fleet.ts';
 import { type Child, Workspace } from './processes.ts';
 import { missingServers, startNats, startPostgres } from './servers.ts';
 
-const [TICKETS, PARTITIONS, LEASE_SECONDS] = [30, 6, 4];
+const TICKETS = 30;
+const PARTITIONS = 6;
+const LEASE_SECONDS = 4;
 const PATIENCE_MS = 180_000;
 const SKEIN = [...process.execArgv, fileURLToPath(import.meta.resolve('skein/bin'))];
 const FLEET = fileURLToPath(new URL('fleet.ts', import.meta.url));
@@ -55,7 +57,8 @@ async function demonstrate(): Promise<number> {
   await until(async () => (await desk.status()).agents.some(({ suspended }) => suspended === TICKETS));
   console.log(`\nSent ${TICKETS} tickets. Each has stored its first step and waits for the customer's reply.`);
 
-  const [victim, survivors] = [nodes[0]!, nodes.slice(1)];
+  const victim = nodes[0]!;
+  const survivors = nodes.slice(1);
   victim.process.kill('SIGKILL');
   await victim.ended;
   rmSync(victim.home, { recursive: true });

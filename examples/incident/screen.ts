@@ -55,7 +55,9 @@ export class Screen {
 
   end(ending: Ending): void {
     const all = this.#measured.map(({ p95Ms }) => p95Ms);
-    const [before = 0, worst, now = 0] = [all[0], Math.max(...all), all.at(-1)];
+    const before = all[0] ?? 0;
+    const worst = Math.max(...all);
+    const now = all.at(-1) ?? 0;
     const latency = { wantedMs: this.#wantedMs, beforeMs: before, worstMs: worst, afterMs: now };
     if (!isTerminal) {
       console.log(JSON.stringify({ ...ending, latency, measured: this.#measured, events: this.#events }, null, 2));

@@ -24,7 +24,8 @@ const waiting: ServerResponse[] = [];
 const arrivals: number[] = [];
 const starts: Promise<void>[] = [];
 let workers = 0;
-let [done, busyMs] = [0, 0];
+let done = 0;
+let busyMs = 0;
 
 async function addWorker(): Promise<void> {
   const worker = fork(new URL('worker.ts', import.meta.url));
@@ -36,7 +37,9 @@ async function addWorker(): Promise<void> {
 
 function next(): void {
   while (free.length > 0 && waiting.length > 0) {
-    const [worker, response, began] = [free.pop()!, waiting.shift()!, performance.now()];
+    const worker = free.pop()!;
+    const response = waiting.shift()!;
+    const began = performance.now();
     worker.send(0);
     worker.once('message', () => {
       done += 1;

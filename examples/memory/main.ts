@@ -33,7 +33,9 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
 }
 
 print('ann creates the harbour federation; ben and cleo join it from their own hosts');
-let [ann, ben, cleo] = [await open('ann', 'machine'), await open('ben', 'machine'), await open('cleo', 'machine')];
+let ann = await open('ann', 'machine');
+let ben = await open('ben', 'machine');
+let cleo = await open('cleo', 'machine');
 const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo']);
 await ben.join(id, ann.identity.address);
 await cleo.join(id, ann.identity.address);

@@ -92,7 +92,9 @@ async function send(desk: RunningFleet, sessions: readonly Session[]): Promise<v
 }
 
 async function readOutputs(desk: RunningFleet): Promise<Published> {
-  const [valuations, executions, statements]: [Valuation[], Execution[], Statement[]] = [[], [], []];
+  const valuations: Valuation[] = [];
+  const executions: Execution[] = [];
+  const statements: Statement[] = [];
   for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000))
     for (const { data } of page.map(({ message }) => message)) {
       if (Valuation.check(data)) valuations.push(data);
@@ -104,7 +106,8 @@ async function readOutputs(desk: RunningFleet): Promise<Published> {
 
 /** Fails all three attempts at the first execution that it is given. */
 function unreliable(archive: Archive): Archive {
-  let [first, failures] = ['', 0];
+  let first = '';
+  let failures = 0;
   return (execution) => {
     first ||= execution.orderId;
     return execution.orderId === first && ++failures <= 3 ? Promise.reject(new Error('the archive is down')) : archive(execution);

@@ -57,7 +57,8 @@ export async function pullKillSwitch({ desk, operators, venue, say }: Stage): Pr
   const handledBefore = handled(await desk.status());
   const first = must(await control.resumeHalt(halt.id, 'all clear', keys.risk));
   await sleep(HALTED_MS);
-  const [during, status] = [venue.log().length - before, await desk.status()];
+  const during = venue.log().length - before;
+  const status = await desk.status();
   const second = first.over ? first : must(await control.resumeHalt(halt.id, 'all clear', keys.compliance));
   say(
     `${halt.id} stopped the desk: ${status.open} messages waited, and ${during} orders reached the venue until both officers lifted it.`,

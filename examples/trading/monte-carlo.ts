@@ -26,7 +26,8 @@ export function monteCarlo(
 ): MonteCarlo {
   const random = seededRandom(seed, 'monte-carlo');
   const values = new Float64Array(paths).fill(1);
-  const [peaks, drawdowns] = [values.slice(), new Float64Array(paths)];
+  const peaks = values.slice();
+  const drawdowns = new Float64Array(paths);
   const bands = [percentilesOf(values)];
   for (let period = 0; period < periods; period++) {
     for (let path = 0; path < paths; path++) {

@@ -14,7 +14,9 @@ import type { Venue, VenueOrder, VenueReport } from './venue.ts';
 export const HALF_SPREAD = 0.0002;
 export const COMMISSION = 0.0001;
 
-const [REJECTED_SHARE, PARTIAL_SHARE, LOST_SHARE] = [0.02, 0.05, 0.02];
+const REJECTED_SHARE = 0.02;
+const PARTIAL_SHARE = 0.05;
+const LOST_SHARE = 0.02;
 const REJECTED: VenueReport = { status: 'rejected', size: '0', price: 0, value: '0', fee: '0' };
 
 /** One line of the file. A repeated order has no report. */

@@ -38,7 +38,8 @@ export function proposeTrade(
   { account, equity, symbols }: Holdings,
   weights: UtilityWeights,
 ): Trade | null {
-  const [bound, held] = [0.98 / symbols, sizeOf(account, bar.symbol)];
+  const bound = 0.98 / symbols;
+  const held = sizeOf(account, bar.symbol);
   const current = (Number(held) * bar.close) / equity;
   const { size: target, wanted: unbounded } = sizer.size(learned, { capital: 1 / symbols, max: long ? bound : 0 });
   if (target === 0 ? held === '0' : Math.abs(target - current) < TRADE_MIN * bound) return null;

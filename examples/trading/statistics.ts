@@ -69,7 +69,8 @@ export function periodsPerYearOf(dates: readonly string[]): number {
 /** Interpolates linearly between the two nearest of the sorted values. */
 export function quantile(sorted: ArrayLike<number>, probability: number): number {
   const position = (sorted.length - 1) * probability;
-  const [low, high] = [sorted[Math.floor(position)]!, sorted[Math.ceil(position)]!];
+  const low = sorted[Math.floor(position)]!;
+  const high = sorted[Math.ceil(position)]!;
   return low + (high - low) * (position % 1);
 }
 

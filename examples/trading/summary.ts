@@ -14,7 +14,8 @@ export type Summary = ReturnType<typeof summarize>;
 export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis, run: { seed: string; report: string }) {
   const { valuations, executions, venueLog, replay, cautious } = backtest;
   const last = valuations.at(-1)!;
-  const [books, venue] = [valued(last, prices), valued(backtest.account, prices)];
+  const books = valued(last, prices);
+  const venue = valued(backtest.account, prices);
   const count = (status: string): number => executions.filter((execution) => execution.status === status).length;
   const placed = venueLog.filter(({ report }) => report !== null).map(({ order }) => order.clientOrderId);
   const gated = new Set(executions.map(({ orderId }) => orderId));
@@ -96,7 +97,8 @@ export function formatSummary(summary: Summary, analysis: Analysis): string {
 
 function figuresOf({ performance, monteCarlo }: Curve, { dates }: Analysis) {
   const { bands, ...simulated } = monteCarlo;
-  const [peak, trough] = [dates[performance.peak], dates[performance.trough]];
+  const peak = dates[performance.peak];
+  const trough = dates[performance.trough];
   return { ...performance, peak, trough, monteCarlo: { ...simulated, growthInOneYear: bands.at(-1) } };
 }
 

@@ -10,7 +10,8 @@ import { type CommitCheck, type TicketStatus, watchFleet } from 'skein/fleet';
 import { git, LocalForge } from './local-forge.ts';
 
 const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-watch-')));
-const [bare, clone] = [join(top, 'shop.git'), join(top, 'shop')];
+const bare = join(top, 'shop.git');
+const clone = join(top, 'shop');
 const quoted = (path: string): string => `'${path.replaceAll("'", `'\\''`)}'`;
 const node = quoted(process.execPath);
 const settings = {

@@ -47,7 +47,8 @@ export function hostState({ pid, wasKilled }: StoredHost, health: HostHealth | n
 
 /** The problem with a host's state, if any. Alerts are reported separately. */
 export function hostAttention(host: StoredHost, health: HostHealth | null): Attention[] {
-  const [kind, subject] = [hostState(host, health), host.label];
+  const kind = hostState(host, health);
+  const subject = host.label;
   if (kind === 'failed') return [{ kind, subject, what: health!.failure!, next: 'remove the cause, then restart its program' }];
   if (kind === 'unresponsive')
     return [{ kind, subject, what: `process ${host.pid} does not answer`, next: 'restart its program if this lasts' }];

@@ -66,7 +66,8 @@ export async function listConversations(
     groups.map((group) => group.at(-1)!),
   );
   const summarize = (group: readonly FleetMessage[]): ConversationSummary => {
-    const [{ agent, key, state, at }, first] = [group[0]!, group.at(-1)!];
+    const { agent, key, state, at } = group[0]!;
+    const first = group.at(-1)!;
     const found = data.get(first.id);
     const title = found && (textOf(found.data) ?? previewData(first, found));
     return { agent, key, title: title === undefined ? null : clip(title, 200), turns: group.length, state, at };

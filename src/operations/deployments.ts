@@ -65,7 +65,8 @@ export class Deployments {
   readonly #lookups = new Map<string, Promise<FleetConnection | null>>();
 
   constructor(location: Location & { readonly home: string }) {
-    [this.location, this.#home] = [location, location.home];
+    this.location = location;
+    this.#home = location.home;
   }
 
   /**

@@ -113,7 +113,8 @@ export class FleetTaskReader {
   }
 
   async #summarise<T>({ source }: StoredFleet, agent: string, summarise: (state: never, key: string) => T): Promise<T[]> {
-    const [cached, current] = [this.#summaries.get(agent), new Map<string, T>()];
+    const cached = this.#summaries.get(agent);
+    const current = new Map<string, T>();
     const read = async (state: AgentState): Promise<T> =>
       summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
     for (const state of await listStates(source, agent))

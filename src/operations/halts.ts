@@ -74,7 +74,8 @@ export async function thaw(
  */
 export async function isLocalHalt(deployment: Deployment, id: string): Promise<boolean> {
   const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
-  const [local, shared] = [rows.find((row) => row.local), rows.find((row) => !row.local)];
+  const local = rows.find((row) => row.local);
+  const shared = rows.find((row) => !row.local);
   if (local === undefined || shared === undefined) return local !== undefined;
   const details = [`this state directory: ${formatHalt(local)}`, `the cluster: ${formatHalt(shared)}`];
   throw failure('usage', `two halts are called ${id}`, 'add --local for the first, or --store URL for the second', details);

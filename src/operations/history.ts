@@ -35,7 +35,8 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
   const targets = (await deployments.clusterFleets()).map((fleet): Target => ({ reach: 'fleet', subject: null, fleet }));
   if (hasLocal) targets.unshift({ reach: 'directory', subject: null });
   const ledgers: FleetLedgers['ledgers'][number][] = [];
-  const [findings, unchecked]: [string[], string[]] = [[], []];
+  const findings: string[] = [];
+  const unchecked: string[] = [];
   const request = { ledger: null, all: true, inBackground: true };
   for (const target of targets)
     try {

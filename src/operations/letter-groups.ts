@@ -125,7 +125,8 @@ export async function planLetters(stores: readonly LetterStore[], filter: Letter
     const { step, from } = resume ?? {};
     // The plan's own refusal names the letter, so no two letters would share an effect.
     const refusal = `It is refused: the handler threw the failure of ${JSON.stringify(step)} after further steps. Retry each letter with --from.`;
-    const [{ place, agent }, summary] = [found.cause, from === undefined ? (plan?.summary ?? 'It is delivered again.') : refusal];
+    const { place, agent } = found.cause;
+    const summary = from === undefined ? (plan?.summary ?? 'It is delivered again.') : refusal;
     const repeats = plan !== null && from === undefined && !resumes(found.letter);
     const name = JSON.stringify([place, agent, summary]);
     if (!effects.has(name)) effects.set(name, { place, agent, summary, repeats, keys: [] });

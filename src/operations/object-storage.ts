@@ -11,11 +11,13 @@ import type { ArchiveSink, ArchiveStorage } from './backup/index.ts';
 const MIB = 2 ** 20;
 /** S3 takes at most 10,000 parts of at most 5 GiB. */
 const PARTS_MAX = 10_000;
-const [PART_BYTES_MIN, PART_BYTES_MAX] = [16 * MIB, 4096 * MIB];
+const PART_BYTES_MIN = 16 * MIB;
+const PART_BYTES_MAX = 4096 * MIB;
 /** How much larger than the state directory an archive may get, through growth during the backup, headers and git history. */
 const HEADROOM = 4;
 const UPLOAD_MEMORY_BYTES = 64 * MIB;
-const [READ_AHEAD_MIN, READ_AHEAD_MAX] = [MIB / 16, 8 * MIB];
+const READ_AHEAD_MIN = MIB / 16;
+const READ_AHEAD_MAX = 8 * MIB;
 
 interface Connection {
   readonly sdk: typeof S3 & Pick<typeof Storage, 'Upload'>;

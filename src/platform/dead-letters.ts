@@ -19,7 +19,8 @@ import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
 /** The most letters in one command to a running host, and the most characters of their keys, which keeps it below 64 kB. */
-const [COMMAND_KEYS_MAX, COMMAND_CHARS_MAX] = [200, 8000];
+const COMMAND_KEYS_MAX = 200;
+const COMMAND_CHARS_MAX = 8000;
 const COMMAND_TIMEOUT_MS = 30_000;
 
 type Action = 'retry' | 'drop';
@@ -168,7 +169,8 @@ export async function retryOrDropLetters(
 /** The host does not load its letters, so a mark tells it which ones have changed when it next opens. */
 function storedChange(record: StoredWrite, stored: host.DeadLetter, { action, person, from }: LetterCommand): StoredChange {
   const { retryFrom: _, ...letter } = stored;
-  const [isDrop, message] = [action === 'drop', host.letterRoute(letter)];
+  const isDrop = action === 'drop';
+  const message = host.letterRoute(letter);
   const mark: host.DeadMark | null = isDrop ? message && { room: letter.room, message } : 'retry';
   const value = isDrop ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
   return {

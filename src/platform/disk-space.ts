@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage } from '../core/kernel/index.ts';
 import { storeError } from '../runtime/embedded/store/database.ts';
 
-const [FIRST_WAIT_MS, WAIT_MS_MAX] = [250, 4000];
+const FIRST_WAIT_MS = 250;
+const WAIT_MS_MAX = 4000;
 const CAUSES_MAX = 8;
 /** As the operating system, a store, `StorageError` and PostgreSQL report a full disk. */
 const FULL_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'full', 'disk-full', '53100']);

@@ -107,7 +107,8 @@ function hasSignature(node: ts.Statement): boolean {
 
 /** The imported abstract class that a class extends. Such a class only splits the source, so its members count as the subclass's. */
 function abstractBase(node: ts.ClassDeclaration | ts.InterfaceDeclaration): ts.ClassDeclaration | undefined {
-  const [file, name] = [node.getSourceFile(), node.heritageClauses?.[0]?.types[0]?.expression.getText()];
+  const file = node.getSourceFile();
+  const name = node.heritageClauses?.[0]?.types[0]?.expression.getText();
   const imported = file.statements.filter(ts.isImportDeclaration).find(({ importClause }) => {
     const names = importClause?.namedBindings;
     return names !== undefined && ts.isNamedImports(names) && names.elements.some((one) => one.name.text === name);

@@ -26,7 +26,8 @@ function withoutSpaces(code: string): string {
       return;
     }
     const start = node.getStart(file);
-    const [gap, token] = [code.slice(node.pos, start), code.slice(start, node.end)];
+    const gap = code.slice(node.pos, start);
+    const token = code.slice(start, node.end);
     const isTight = TIGHT.has(previous) || TIGHT.has(token);
     if (token === '}' && isAfterTerminator) parts.pop();
     isAfterTerminator = token === ';' && !ts.isEmptyStatement(node.parent);

@@ -56,7 +56,8 @@ export function moduleOf(path: string): string | null {
 export function mayImport(from: string, to: string): boolean {
   const [layer, name = '', ...parts] = from.split('/');
   const [toLayer, toName = '', ...toParts] = to.split('/');
-  const [part, toPart] = [parts.at(-1), toParts.at(-1)];
+  const part = parts.at(-1);
+  const toPart = toParts.at(-1);
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
   if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
   if (from === INFERENCE_HOOK.to) return to === 'features/flow/core';

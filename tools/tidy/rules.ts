@@ -151,7 +151,8 @@ const cycles: Rule = {
     const code = new Map(
       files.filter((file) => moduleOf(file.path) !== null && file.isCode && !file.isTest).map((file) => [file.path, file]),
     );
-    const [findings, done]: [Finding[], Set<string>] = [[], new Set()];
+    const findings: Finding[] = [];
+    const done: Set<string> = new Set();
     const visit = (file: RepositoryFile, path: readonly string[]): void => {
       for (const { specifier, line } of file.imports) {
         const target = specifier.startsWith('.') ? code.get(resolveImport(file.path, specifier)) : undefined;
@@ -297,7 +298,8 @@ const noClock: Rule = {
   check: belowRuntime((tokens, i, report) => {
     const token = tokens[i]!;
     if (token.kind !== 'word' || token.text !== 'Date' || isMember(tokens, i)) return;
-    const [next, after] = [tokens[i + 1]?.text, tokens[i + 2]?.text];
+    const next = tokens[i + 1]?.text;
+    const after = tokens[i + 2]?.text;
     if (next === '.' && after === 'now') report('reads the clock by Date.now: take `now` from the context');
     else if (tokens[i - 1]?.text === 'new' && (next !== '(' || after === ')'))
       report('reads the clock by new Date(): take `now` from the context');

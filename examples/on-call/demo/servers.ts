@@ -16,7 +16,8 @@ function directoryOf(program: string): string | undefined {
   return [...path, ...versions, '/usr/sbin'].find((directory) => existsSync(join(directory, program)));
 }
 
-const [postgresDirectory, natsDirectory] = [directoryOf('initdb'), directoryOf('nats-server')];
+const postgresDirectory = directoryOf('initdb');
+const natsDirectory = directoryOf('nats-server');
 
 /** The packages to install first. */
 export const missingServers: readonly string[] = [
@@ -26,7 +27,8 @@ export const missingServers: readonly string[] = [
 
 /** Resolves with the database's URL. */
 export async function startPostgres(workspace: Workspace): Promise<string> {
-  const [cwd, password] = [join(workspace.directory, 'postgres'), randomBytes(16).toString('hex')];
+  const cwd = join(workspace.directory, 'postgres');
+  const password = randomBytes(16).toString('hex');
   mkdirSync(cwd, { mode: 0o700 });
   writeFileSync(join(cwd, 'password'), password);
   // PostgreSQL refuses to run as root.
@@ -47,7 +49,8 @@ export async function startPostgres(workspace: Workspace): Promise<string> {
 
 /** Resolves with the server's URL. */
 export async function startNats(workspace: Workspace): Promise<string> {
-  const [file, token] = [join(workspace.directory, 'nats.conf'), randomBytes(16).toString('hex')];
+  const file = join(workspace.directory, 'nats.conf');
+  const token = randomBytes(16).toString('hex');
   writeFileSync(file, `host: "127.0.0.1"\nport: -1\nauthorization { token: "${token}" }\n`, { mode: 0o600 });
   const server = workspace.start(join(natsDirectory!, 'nats-server'), ['-c', file, '--jetstream', '--store_dir', 'nats']);
   const [, address] = await server.waitFor(/client connections on (\S+)/);

@@ -40,7 +40,8 @@ export function git(directory: string, ...args: string[]): string {
 
 /** Returns the path of the bare repository. */
 export function createShop(directory: string, modelUrl: string): string {
-  const [draft, origin] = [join(directory, 'draft'), join(directory, 'shop.git')];
+  const draft = join(directory, 'draft');
+  const origin = join(directory, 'shop.git');
   const settings = JSON.stringify({
     checks: [{ name: 'test', command: `node --test` }],
     agents: { scripted: { command: `node agent.js ${modelUrl} {prompt}`, price: 1 } },

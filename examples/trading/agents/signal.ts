@@ -48,7 +48,8 @@ function firstTrack({ symbol, close }: Bar): Track {
 }
 
 function advance(before: Track, close: number, change: number): Track {
-  const [fast, slow] = [smooth(before.fast, close, 20), smooth(before.slow, close, 100)];
+  const fast = smooth(before.fast, close, 20);
+  const slow = smooth(before.slow, close, 100);
   const variance = smooth(before.variance, change ** 2, 30);
   const term = { ...before.term, age: before.term.age + 1, earned: before.term.earned + (isLong(before) ? change : 0) };
   const track = { ...before, close, fast, slow, variance, term };

@@ -31,7 +31,10 @@ function detectFormat(cells: readonly Cell[]): DateFormat {
   for (const cell of cells) {
     const left = formats.filter((format) => readDate(cell.text, format) !== null);
     if (left.length === 0) throw unreadable(cell, decisive);
-    if (left.length < formats.length) [formats, decisive] = [left, cell];
+    if (left.length < formats.length) {
+      formats = left;
+      decisive = cell;
+    }
   }
   // Almost every 31/01/24 is also a valid date with the year first, but read that way the rows jump between decades.
   if (formats.length > 1 && jumpsBetweenYears(cells)) formats = formats.filter((format) => format !== 'ymd');

@@ -93,7 +93,8 @@ function namedSeries(header: Row, taken: readonly number[], given: readonly stri
 }
 
 function usualSeries(cells: readonly string[], symbol: string | null): SeriesColumns {
-  const [close, adjusted] = [findColumn(cells, NAMES.close), findColumn(cells, NAMES.adjusted)];
+  const close = findColumn(cells, NAMES.close);
+  const adjusted = findColumn(cells, NAMES.adjusted);
   // Without the unadjusted close there is no factor by which to adjust the open.
   if (close < 0) return { symbol, open: findColumn(cells, ['adjopen']), close: adjusted, adjusted: -1 };
   return { symbol, open: findColumn(cells, NAMES.open), close, adjusted };

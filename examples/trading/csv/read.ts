@@ -38,7 +38,9 @@ export function readPriceCsv(
   options: CsvOptions = {},
 ): { readonly prices: readonly PriceRow[]; readonly notes: readonly string[] } {
   const layout = readLayout(decode(bytes), options);
-  const [found, withoutDate, withoutPrice]: [PriceCells[], number[], number[]] = [[], [], []];
+  const found: PriceCells[] = [];
+  const withoutDate: number[] = [];
+  const withoutPrice: number[] = [];
   for (const row of layout.rows) {
     if (isText(row, layout)) withoutDate.push(row.line);
     else if (row.cells.slice(1, 3).some((cell) => /^\d/.test(cell) && CORPORATE_ACTION.test(cell))) withoutPrice.push(row.line);
@@ -54,7 +56,8 @@ export function readPriceCsv(
   const numbers = found.flatMap(({ open, close, adjusted }) => [open, close, adjusted].filter((cell) => cell !== null));
   const readNumber = numberReader(numbers, options.decimal ?? (layout.hasDecimalPoint ? 'point' : undefined));
   const prices = found.map((cells): PriceRow => {
-    const [unadjusted, close] = [readNumber(cells.close), readNumber(cells.adjusted ?? cells.close)];
+    const unadjusted = readNumber(cells.close);
+    const close = readNumber(cells.adjusted ?? cells.close);
     if (unadjusted === 0 || close === 0)
       throw cellError(close === 0 ? (cells.adjusted ?? cells.close) : cells.close, 'is not a price. Empty the cell to skip it');
     // Some sources write 0 for an open that they do not know.
@@ -106,7 +109,8 @@ function priceCells({ line, cells }: Row, layout: Layout, defaultSymbol: string)
     );
   const cell = (at: number): Cell | null => (isMissing(cells[at] ?? '') ? null : { line, text: cells[at]! });
   return layout.series.flatMap((series) => {
-    const [close, adjusted] = [cell(series.close), cell(series.adjusted)];
+    const close = cell(series.close);
+    const adjusted = cell(series.adjusted);
     if (close === null && adjusted === null) return [];
     if (close !== null && adjusted === null && series.adjusted >= 0)
       throw cellError(close, 'has no adjusted close beside it. Fill that in, or pass --price-column Close for unadjusted prices');

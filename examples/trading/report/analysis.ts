@@ -69,7 +69,8 @@ export function buyAndHold(sessions: readonly Session[], symbols: number): numbe
 
 function slippageOf(fills: readonly Execution[]): Slippage {
   const sum = (of: (fill: Execution) => number): number => fills.reduce((total, fill) => total + of(fill), 0);
-  const [turnover, fees] = [sum(({ value }) => Number(value)), sum(({ fee }) => Number(fee))];
+  const turnover = sum(({ value }) => Number(value));
+  const fees = sum(({ fee }) => Number(fee));
   if (turnover === 0) return { fills: fills.length, meanBps: null, medianBps: null, p95Bps: null, fees };
   const sorted = Float64Array.from(fills, ({ slippageBps }) => slippageBps).toSorted();
   const meanBps = sum(({ value, slippageBps }) => Number(value) * slippageBps) / turnover;

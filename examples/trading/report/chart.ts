@@ -20,10 +20,12 @@ const DAY_MS = 86_400_000;
 
 export function renderChart({ title, height, x, xTicks, lines, bands = [], format, logarithmic = false }: Chart): string {
   const all = [...lines.flatMap(({ values }) => values), ...bands.flatMap(({ low, high }) => [...low, ...high])];
-  const [least, most] = [all.reduce((a, b) => Math.min(a, b)), all.reduce((a, b) => Math.max(a, b))];
+  const least = all.reduce((a, b) => Math.min(a, b));
+  const most = all.reduce((a, b) => Math.max(a, b));
   const ticks = logarithmic ? logarithmicTicks(least, most) : linearTicks(least, most);
   const scale = logarithmic ? Math.log : (value: number): number => value;
-  const [bottom, top] = [scale(ticks[0]!), scale(ticks.at(-1)!)];
+  const bottom = scale(ticks[0]!);
+  const top = scale(ticks.at(-1)!);
   const left = (position: number): string =>
     (MARGIN.left + ((position - x[0]!) / (x.at(-1)! - x[0]!)) * (WIDTH - MARGIN.left - MARGIN.right)).toFixed(1);
   const down = (value: number): string =>
@@ -69,6 +71,7 @@ function linearTicks(least: number, most: number): number[] {
 }
 
 function logarithmicTicks(least: number, most: number): number[] {
-  const [first, last] = [Math.floor(Math.log10(least)), Math.ceil(Math.log10(most))];
+  const first = Math.floor(Math.log10(least));
+  const last = Math.ceil(Math.log10(most));
   return Array.from({ length: last - first + 1 }, (_, at) => 10 ** (first + at));
 }

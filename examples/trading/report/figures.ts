@@ -22,7 +22,8 @@ export function performanceTable(analysis: Analysis): Table {
 
 /** Says who won, by return and by Sharpe ratio. */
 export function verdict({ strategy, buyAndHold }: Analysis): string {
-  const [ours, theirs] = [strategy.performance, buyAndHold.performance];
+  const ours = strategy.performance;
+  const theirs = buyAndHold.performance;
   const compare = (a: number, b: number): string => (a > b ? 'a higher' : a < b ? 'a lower' : 'the same');
   const sharpe = ours.sharpe === null || theirs.sharpe === null ? '' : ` and ${compare(ours.sharpe, theirs.sharpe)} Sharpe ratio`;
   return `Compared with buy and hold, the strategy had ${compare(ours.totalReturn, theirs.totalReturn)} return${sharpe}.`;

@@ -76,7 +76,8 @@ export class BranchInputs {
     for (const logged of log.operations.values()) {
       if (logged.inputs !== undefined) this.#notRestarted.add(logged);
       for (const hash of logged.inputs ?? []) {
-        const [previousUser, variable] = [this.#previousUsers.get(hash), variableKey(logged, hash)];
+        const previousUser = this.#previousUsers.get(hash);
+        const variable = variableKey(logged, hash);
         this.#previousUsers.set(hash, previousUser === undefined || previousUser?.branch === logged.branch ? logged : null);
         if (this.#missing.get(variable)?.push(hash) === undefined) this.#missing.set(variable, [hash]);
       }
@@ -120,7 +121,8 @@ export class BranchInputs {
     for (const hash of lost) this.#lost.set(hash, use);
     for (const hash of gained) this.#gained.set(hash, use);
     for (const hash of [...lost, ...gained]) {
-      const [from, to] = [this.#lost.get(hash), this.#gained.get(hash)];
+      const from = this.#lost.get(hash);
+      const to = this.#gained.get(hash);
       if (from === undefined || to === undefined || from.started.branch === to.started.branch) continue;
       // Read the variable again in both operations. If the values are equal, the branches share the variable, such as a counter,
       // and there is no swap.

@@ -158,7 +158,8 @@ function inspectFunction(
 function connect(): Connection | null {
   // The inspector finds `box` through a temporary global variable. Use the main context's global object, because a test runner
   // may load this module in another context.
-  const [name, global] = ['skeinInspectorBox', runInThisContext('globalThis') as object];
+  const name = 'skeinInspectorBox';
+  const global = runInThisContext('globalThis') as object;
   try {
     const session = new (process.getBuiltinModule('node:inspector').Session)();
     session.connect();

@@ -275,7 +275,8 @@ function reachFrom(start: PromiseNode): Reach {
 
 /** The pending promises that get their value from `start` and pass it on to no other. Adds every visited node to `reached`. */
 function findEnds(start: PromiseNode, reached: Set<PromiseNode>): PromiseNode[] {
-  const [ends, seen] = [[] as PromiseNode[], new Set([start])];
+  const ends: PromiseNode[] = [];
+  const seen = new Set([start]);
   for (const node of seen) {
     reached.add(node);
     if (node.isSettled) continue;
@@ -299,7 +300,7 @@ function isUse(node: PromiseNode): boolean {
 function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<PromiseNode>): Demand {
   if (role === 'root') return 'awaited';
   if (role === 'unknown' || !graph.isComplete) return 'unknown';
-  for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
+  for (let each = nearby, count = 0; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
     // A wrapper such as `p-limit` has resolved the manual promise with the wait itself. The callback then only does bookkeeping.
     if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
     // The callback counts as a listener if the latest manual promise is still wanted, and as a forwarder if a candidate is not.
@@ -347,7 +348,8 @@ function onInit(promise: object, parent: object | undefined): void {
   if (parent !== undefined && source === undefined && job.calls === undefined) return void (node.owner = running?.owner);
   const calls = (job.calls ??= new Map<number, Activation>());
   const stack = syncStack(onInit);
-  const [top, depth] = [stack[0], stack.length];
+  const top = stack[0];
+  const depth = stack.length;
   if (top === undefined) return link(source, unknownNode(graph));
   // A `Promise` constructor further down the stack means that this promise is created inside an executor.
   const executor = stack.findIndex((site, index) => index > 0 && isConstructor(site));

@@ -32,7 +32,8 @@ export class BroadcastHistory {
   /** Returns the history with one more broadcast, dropping the oldest beyond the limits. */
   and(text: string): BroadcastHistory {
     const all = [...this.kept, { before: this.context, text }];
-    let [first, bytes] = [all.length - 1, jsonByteLength(text)];
+    let first = all.length - 1;
+    let bytes = jsonByteLength(text);
     while (first > 0 && all.length - first < KEPT_MAX && (bytes += jsonByteLength(all[first - 1]!.text)) <= KEPT_BYTES_MAX)
       first -= 1;
     return new BroadcastHistory(nextContext(this.context, text), all.slice(first), this.leftOut + first);

@@ -242,7 +242,8 @@ export function replayLines({
 
 export function kpiLines(kpis: Kpis): readonly Line[] {
   const width = (of: (kpi: Kpis['rows'][number]) => string): number => 2 + Math.max(...kpis.rows.map((each) => of(each).length));
-  const [names, values] = [width(({ name, label = name }) => label), width(({ value }) => value)];
+  const names = width(({ name, label = name }) => label);
+  const values = width(({ value }) => value);
   return kpis.rows.map(({ name, label = name, value, target, met }) => ({
     text: `${label.padEnd(names)}${value.padEnd(values)}${target}`,
     tone: met === false ? 'strong' : 'dim',

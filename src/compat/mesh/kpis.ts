@@ -225,7 +225,8 @@ function withLabel(kpi: Kpi): Kpi {
 
 /** The share of agents that miss T in more than 5 % of the operations. It needs at least `CHRONIC_MIN` operations. */
 function chronicLatenessKpi(operations: readonly OperationEntry[], agents: number): Kpi {
-  const [name, target] = ['agents late again and again', '<= 1 %'];
+  const name = 'agents late again and again';
+  const target = '<= 1 %';
   if (operations.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
   const missed = new Map<number, number>();
   for (const entry of operations) for (const agent of entry.missed) missed.set(agent, (missed.get(agent) ?? 0) + 1);
@@ -241,7 +242,8 @@ function calibrationKpi(calibration: readonly Calibration[]): Kpi {
   const errors = calibration
     .filter(({ predictions }) => predictions >= PREDICTIONS_MIN)
     .map(({ tau, covered }) => 100 * Math.abs(covered - tau));
-  const [name, target] = ['predictions, furthest from promised', '<= 1 point'];
+  const name = 'predictions, furthest from promised';
+  const target = '<= 1 point';
   if (errors.length === 0) return { name, value: 'unknown yet', target, met: null };
   const worstError = Math.max(...errors);
   return { name, value: `${worstError.toFixed(1)} points`, target, met: worstError <= 1 };
@@ -260,7 +262,8 @@ function atMost(name: string, value: number | null, limit: number, unit: string,
  * - `recovery`: the most consecutive rounds of operations with more late agents than planned.
  */
 function predictionKpis({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
-  const [name, target] = ['class A within 50 ms of its prediction', '>= 98 %'];
+  const name = 'class A within 50 ms of its prediction';
+  const target = '>= 98 %';
   return [
     near === null
       ? { name, value: 'unknown yet', target, met: null }
@@ -301,7 +304,8 @@ function responseKpis(jobs: readonly Job[]): readonly Kpi[] {
 }
 
 function availabilityKpi({ days }: AvailabilityReport): Kpi {
-  const [name, target] = ['time with 95 % of agents active', '>= 99.9 %'];
+  const name = 'time with 95 % of agents active';
+  const target = '>= 99.9 %';
   const up = days.reduce((sum, each) => sum + each.up_ms, 0);
   if (up === 0) return { name, value: 'unknown yet', target, met: null };
   const value = (100 * days.reduce((sum, each) => sum + each.full_ms, 0)) / up;
@@ -315,7 +319,8 @@ function availabilityKpi({ days }: AvailabilityReport): Kpi {
 
 /** The longest outage, from its detection until 95 % of the agents were back. An ongoing outage counts until now. */
 function outageKpi({ outages, open, at }: AvailabilityReport, kind: 'cluster' | 'sector', minutes: number): Kpi {
-  const [name, target] = [`${kind} back after an outage, longest`, `<= ${minutes} min`];
+  const name = `${kind} back after an outage, longest`;
+  const target = `<= ${minutes} min`;
   const ongoingMs = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
   const longest = Math.max(-1, ...ongoingMs, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
   if (longest === -1) return { name, value: 'no outage', target, met: null };

@@ -397,7 +397,8 @@ export class LiveMesh {
   async kpis(): Promise<Kpis> {
     const service = await this.service();
     const accuracy = await this.#ask<Accuracy>({ ask: 'accuracy' });
-    const [calibration, jobs] = [await this.calibration(), await this.jobs(false, 1_000)];
+    const calibration = await this.calibration();
+    const jobs = await this.jobs(false, 1_000);
     const hosts = this.#parts.places.layout.hosts.map((_, host) => this.agent(this.agentsOf(`host/${host}`)[0] ?? 0));
     const clockBoundsMs = (await Promise.all(hosts)).flatMap((agent) => (agent === null ? [] : [agent.clock.boundMs]));
     return computeKpis({ ...this.ledger(), service, accuracy, calibration, clockBoundsMs, jobs });
@@ -542,7 +543,8 @@ export class LiveMesh {
   /** Work in progress, longest-running first. */
   async inHand(max: number): Promise<readonly WorkInProgress[]> {
     checkArgument('mesh.inHand', 'max', max, aNumber);
-    const [rows, jobs] = [await this.#parts.hosts.inHand(max), await this.jobs(true, max)];
+    const rows = await this.#parts.hosts.inHand(max);
+    const jobs = await this.jobs(true, max);
     const now = Date.now();
     const running = jobs.flatMap(({ job, agent, text, at }): WorkInProgress[] =>
       agent === null ? [] : [{ agent, operation: `job/${job}`, text, waitingOn: 'its program', sinceMs: now - at }],

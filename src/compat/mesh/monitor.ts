@@ -23,7 +23,12 @@ import type { RootCost } from './root-cost.ts';
  * the index of the state in the low three bits of a byte, and the impedance in the high five.
  */
 export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
-const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
+const READY = 0;
+const TRANSIT = 1;
+const CONFLICT = 2;
+const FROZEN = 3;
+const LOST = 4;
+const PERSON = 5;
 /**
  * The impedance is stored on a logarithmic scale, and this is the natural logarithm of one step. Each step is 22 %, and 31 steps
  * cover 1 ms to 0.5 s. Anything longer gets the last step.
@@ -126,7 +131,9 @@ interface OperationStats extends Omit<OperationPicture, 'committed' | 'conflicts
   isOpen: boolean;
 }
 
-const [INSTRUCTED, OUTSIDE, INSIDE] = [1, 2, 3];
+const INSTRUCTED = 1;
+const OUTSIDE = 2;
+const INSIDE = 3;
 
 /** Creates a sketch of durations in microseconds, up to 18 minutes and accurate to 0.8 %. */
 const microseconds = (): QuantileSketch => new QuantileSketch(6, 30);
@@ -161,7 +168,8 @@ export class MeshMonitor {
     impedanceMs.set(this.impedanceMs);
     const { classOf } = this.#placement.topology;
     for (let agent = from; agent < agents; agent++) state[agent] = classOf[agent] === HUMAN ? PERSON : LOST;
-    [this.state, this.impedanceMs] = [state, impedanceMs];
+    this.state = state;
+    this.impedanceMs = impedanceMs;
   }
 
   get lost(): number {
@@ -202,7 +210,8 @@ export class MeshMonitor {
       // The decision replaces the deadline with the real T. Waiting times were measured up to the deadline, so correct them.
       if (stats?.isOpen === true && action !== 'STAND_DOWN') {
         stats.heldMs = Math.max(0, stats.heldMs - stats.prepared * (stats.target - target));
-        [stats.target, stats.isOpen] = [target, false];
+        stats.target = target;
+        stats.isOpen = false;
       }
       if (stats !== undefined && action === 'SLIDE') stats.target = target;
     } else if (contract === mesh.ResultEvent) {
@@ -345,12 +354,17 @@ export class MeshMonitor {
    */
   summary(operation: string): AgentSummary {
     const { clusterOf, clusters } = this.#placement.topology;
-    const [told, missedByCluster] = [new Uint16Array(clusters), new Uint16Array(clusters)];
+    const told = new Uint16Array(clusters);
+    const missedByCluster = new Uint16Array(clusters);
     const missed: number[] = [];
-    let [heldMs, prepared, conflict] = [0, 0, 0];
+    let heldMs = 0;
+    let prepared = 0;
+    let conflict = 0;
     for (const each of this.#operations.values()) {
       if (!each.operation.startsWith(`${operation}#`)) continue;
-      [heldMs, prepared, conflict] = [heldMs + each.heldMs, prepared + each.prepared, conflict + each.conflicts.size];
+      heldMs = heldMs + each.heldMs;
+      prepared = prepared + each.prepared;
+      conflict = conflict + each.conflicts.size;
       for (let agent = 0; agent < each.slots.length; agent++) {
         const slot = each.slots[agent]!;
         if (slot === 0) continue;

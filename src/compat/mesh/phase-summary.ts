@@ -26,7 +26,8 @@ export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade
   const { phases, took_ms: took } = result;
   if (phases.length === 0 || stoppedAfter(result, strategy) !== null) return phaseLines(result);
   const sum = (of: (phase: mesh.Phase) => number): string => count(phases.reduce((total, phase) => total + of(phase), 0));
-  const [reached, all] = [sum(({ committed }) => committed), sum(({ invited }) => invited)];
+  const reached = sum(({ committed }) => committed);
+  const all = sum(({ invited }) => invited);
   return [{ text: `${reached} of ${all} ${did}, after ${formatDuration(took)}`, tone: 'strong' }, ...phaseLines(result)];
 }
 

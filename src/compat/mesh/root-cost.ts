@@ -69,7 +69,8 @@ export class RootCost {
   take(operation: string): Cost {
     const cost = { said: this.#sentBytes.get(operation) ?? 0, planned: Math.round(this.#plannedUs), sends: this.#sends };
     this.#sentBytes.delete(operation);
-    [this.#plannedUs, this.#sends] = [0, 0];
+    this.#plannedUs = 0;
+    this.#sends = 0;
     return cost;
   }
 }

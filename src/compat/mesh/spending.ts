@@ -105,7 +105,8 @@ export class Spending {
 
   /** Adds a finished job's cost and tokens to the totals. */
   #recordUsage(agent: string, { durationMs, ...usage }: work.AgentResult): void {
-    const [cost, tokens] = [usage.cost ?? 0, usage.tokens ?? 0];
+    const cost = usage.cost ?? 0;
+    const tokens = usage.tokens ?? 0;
     if (cost + tokens === 0) return;
     this.#attempts.push({ state: 'landed', attempts: [{ agent, budget: null, cost, endedAt: performance.now(), durationMs }] });
     const before = this.#used[agent] ?? { cost: 0, tokens: 0 };

@@ -81,7 +81,10 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
   const { agents = [], costMax, each } = run.spec.limits;
   const { attemptPrice = null, usage = 'none' } = (isReviewer ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
   const price = usage === 'none' ? attemptPrice : null;
-  let [reservedByAgent, reservedByAll, highestCost, lowestCost] = [0, 0, attemptPrice ?? 0, Infinity];
+  let reservedByAgent = 0;
+  let reservedByAll = 0;
+  let highestCost = attemptPrice ?? 0;
+  let lowestCost = Infinity;
   // Add up the budgets that running attempts and reviews have reserved, and find this agent's highest and lowest cost so far.
   for (const { state, attempts, reviewer } of tasks) {
     reservedByAll += reviewer?.budget ?? 0;

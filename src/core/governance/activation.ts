@@ -67,7 +67,8 @@ export function validReviews(
   const bytes = reviewStatement(change);
   const names = signatures.flatMap(({ key, signature }) => {
     const reviewer = reviewers.find((each) => each.key === key);
-    const [publicKey, signed] = [fromHex(key), fromHex(signature)];
+    const publicKey = fromHex(key);
+    const signed = fromHex(signature);
     if (reviewer === undefined || publicKey === null || signed === null) return [];
     return primitives.verify(publicKey, bytes, signed) ? [reviewer.name] : [];
   });

@@ -294,7 +294,8 @@ class PolicyTranslator {
         return { code: `!${this.#binary('<', ['less', true], body, next).code}`, bool: true };
       case 'if-then-else': {
         const { if: test, then, else: otherwise } = expectNode(body, operator);
-        const [yes, no] = [this.#expression(then, next), this.#expression(otherwise, next)];
+        const yes = this.#expression(then, next);
+        const no = this.#expression(otherwise, next);
         return { code: `(${this.#bool(test, next)} ? ${yes.code} : ${no.code})`, bool: yes.bool && no.bool };
       }
       case '.':
@@ -322,7 +323,8 @@ class PolicyTranslator {
 
   #binary(operator: string, [named, bool]: readonly [string, boolean], body: unknown, depth: number): CompiledExpression {
     const { left, right } = expectNode(body, operator);
-    const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
+    const a = this.#expression(left, depth);
+    const b = this.#expression(right, depth);
     const data = ENTITY_DATA_CODE.get(a.code);
     // Fast path for the common `principal in Group::"x"`: a variable on the left, and a constant entity on the right.
     if (named === 'isIn' && data !== undefined && b.known !== undefined && b.known instanceof EntityRef) {
@@ -333,7 +335,8 @@ class PolicyTranslator {
 
   #equality(operator: '==' | '!=', body: unknown, depth: number): CompiledExpression {
     const { left, right } = expectNode(body, operator);
-    const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
+    const a = this.#expression(left, depth);
+    const b = this.#expression(right, depth);
     const hasPrimitiveOperand = [a.known, b.known].some((each) => each !== undefined && typeof each !== 'object');
     const code = hasPrimitiveOperand ? `(${a.code} === ${b.code})` : `equal(${a.code}, ${b.code})`;
     return { code: operator === '==' ? code : `!${code}`, bool: true };
@@ -341,7 +344,8 @@ class PolicyTranslator {
 
   #attribute({ left, attr }: Node, depth: number): CompiledExpression {
     if (typeof attr !== 'string') return refuse('an attribute has no name');
-    const [of, name] = [this.#value(left, depth), this.#constant(attr)];
+    const of = this.#value(left, depth);
+    const name = this.#constant(attr);
     const data = ENTITY_DATA_CODE.get(of);
     if (of === 'q.context') return { code: `field(q.context, ${name})`, bool: false };
     if (data !== undefined) return { code: `attributeOf(${data}, ${of}, ${name})`, bool: false };
@@ -359,7 +363,8 @@ class PolicyTranslator {
 
   #is({ left, entity_type: type, in: within }: Node, depth: number): CompiledExpression {
     if (typeof type !== 'string') return refuse('`is` names no type');
-    const [of, name] = [this.#value(left, depth), this.#constant(type)];
+    const of = this.#value(left, depth);
+    const name = this.#constant(type);
     if (within === undefined) return { code: `isType(${of}, ${name})`, bool: true };
     return { code: `isTypeIn(q, ${of}, ${name}, () => ${this.#value(within, depth)})`, bool: true };
   }

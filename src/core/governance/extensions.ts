@@ -54,7 +54,9 @@ export function datetime(text: string): Datetime {
   const match = DATETIME.exec(text);
   if (match === null) return fail(`${quote(text)} is not a well-formed datetime`);
   const part = (i: number): number => Number(match[i] ?? '0');
-  const [year, month, day] = [part(1), part(2), part(3)];
+  const year = part(1);
+  const month = part(2);
+  const day = part(3);
   const leap = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
   const inMonth = month === 2 ? (leap ? 29 : 28) : [4, 6, 9, 11].includes(month) ? 30 : 31;
   if (month < 1 || month > 12 || day < 1 || day > inMonth) fail(`${quote(text)} names a day that does not exist`);
@@ -123,7 +125,8 @@ const firstAddress = (address: IpAddress): bigint => {
 };
 
 function isInRange(left: Value, right: Value): boolean {
-  const [a, b] = [asIp(left), asIp(right)];
+  const a = asIp(left);
+  const b = asIp(right);
   return a.bits === b.bits && firstAddress(b) <= firstAddress(a) && lastAddress(a) <= lastAddress(b);
 }
 

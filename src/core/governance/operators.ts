@@ -67,12 +67,14 @@ function hasPath(request: EvaluationRequest, value: Value, names: readonly strin
 }
 
 function hasTag(request: EvaluationRequest, value: Value, name: Value): boolean {
-  const [ref, tag] = [entity(value), text(name)];
+  const ref = entity(value);
+  const tag = text(name);
   return request.entities.get(ref.key)?.tags.has(tag) ?? false;
 }
 
 function getTag(request: EvaluationRequest, value: Value, name: Value): Value {
-  const [ref, tag] = [entity(value), text(name)];
+  const ref = entity(value);
+  const tag = text(name);
   const data = request.entities.get(ref.key);
   if (data === undefined) return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
   return data.tags.get(tag) ?? fail(`${ref.type}::${JSON.stringify(ref.id)} has no tag ${JSON.stringify(tag)}`);
@@ -135,12 +137,14 @@ function contains(a: Value, b: Value): boolean {
 }
 
 function containsAll(a: Value, b: Value): boolean {
-  const [all, some] = [asSet(a), asSet(b)];
+  const all = asSet(a);
+  const some = asSet(b);
   return Array.from(some).every((each) => all.has(each));
 }
 
 function containsAny(a: Value, b: Value): boolean {
-  const [all, some] = [asSet(a), asSet(b)];
+  const all = asSet(a);
+  const some = asSet(b);
   return Array.from(some).some((each) => all.has(each));
 }
 
@@ -160,7 +164,8 @@ function like(value: Value, pattern: Pattern): boolean {
   const subject = text(value);
   const { parts } = pattern;
   if (parts.length === 1) return subject === parts[0];
-  const [first, last] = [parts[0]!, parts.at(-1)!];
+  const first = parts[0]!;
+  const last = parts.at(-1)!;
   if (subject.length < first.length + last.length || !subject.startsWith(first) || !subject.endsWith(last)) return false;
   const end = subject.length - last.length;
   let at = first.length;

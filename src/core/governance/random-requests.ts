@@ -112,12 +112,14 @@ export function randomRequests(
   for (const [name, each] of Object.entries(EXTENSIONS)) for (const value of each) addTo(found.extensions, name, value);
   const root = (schema as Readonly<Record<string, Namespace>>)[''] ?? {};
   const actions = Object.entries(root.actions ?? {}).flatMap(([id, { appliesTo }]) => {
-    const [principals, resources] = [appliesTo?.principalTypes ?? [], appliesTo?.resourceTypes ?? []];
+    const principals = appliesTo?.principalTypes ?? [];
+    const resources = appliesTo?.resourceTypes ?? [];
     return principals.length > 0 && resources.length > 0 ? [{ id, principals, resources, context: appliesTo?.context }] : [];
   });
   if (actions.length === 0) return null;
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
-  const [longs, texts] = [[...found.longs], [...found.texts]];
+  const longs = [...found.longs];
+  const texts = [...found.texts];
 
   const entity = (type: string): Uid => {
     const named = [...found.uids.values()].filter((each) => each.type === type);
@@ -159,7 +161,8 @@ export function randomRequests(
 
   return () => {
     const { id, principals, resources, context } = pick(actions);
-    const [principal, resource] = [entity(pick(principals)), entity(pick(resources))];
+    const principal = entity(pick(principals));
+    const resource = entity(pick(resources));
     const requestEntities =
       uidKey(principal) === uidKey(resource)
         ? randomEntityData(principal)

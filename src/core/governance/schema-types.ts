@@ -65,7 +65,8 @@ export function schemaTypes(schema: unknown): SchemaTypes {
         ]),
       ),
     );
-  const [commonTypes, entityTypes] = [declared((json) => json.commonTypes), declared((json) => json.entityTypes)];
+  const commonTypes = declared((json) => json.commonTypes);
+  const entityTypes = declared((json) => json.entityTypes);
   const resolved = new Map<string, DeclaredType | null>();
 
   // Resolves a type name in Cedar's order. The current namespace comes before the empty one. Within each, common types (aliases)

@@ -126,7 +126,8 @@ function toExtensionValue(value: Value, kind: string): Value {
   if (exact !== null) return exact;
   if (typeof value === 'string') return EXTENSION_FUNCTIONS.get(kind === 'ipaddr' ? 'ip' : kind)!.call(value, false);
   if (!(value instanceof Map)) return value;
-  const [name, argument] = [(value as RecordValue).get('fn'), (value as RecordValue).get('arg')];
+  const name = (value as RecordValue).get('fn');
+  const argument = (value as RecordValue).get('arg');
   const called = typeof name === 'string' ? EXTENSION_FUNCTIONS.get(name) : undefined;
   return called?.arity === 1 && argument !== undefined ? called.call(argument, false) : value;
 }

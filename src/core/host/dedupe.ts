@@ -270,7 +270,8 @@ export class Dedupe {
     const { first, second } = this.#secrets();
     const hash = this.#hash;
     hashKey(first, key, hash);
-    const [a, b] = [hash[0]!, hash[1]!];
+    const a = hash[0]!;
+    const b = hash[1]!;
     hashKey(second, key, hash);
     return base32([a, b, hash[0]!, hash[1]!]);
   }

@@ -118,7 +118,8 @@ function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
  */
 function replaces(known: HaltRecord, record: HaltRecord): boolean {
   if (known.state !== record.state) return severity(record) > severity(known);
-  const [before, after] = [`${known.by}\0${known.reason}\0${known.at}`, `${record.by}\0${record.reason}\0${record.at}`];
+  const before = `${known.by}\0${known.reason}\0${known.at}`;
+  const after = `${record.by}\0${record.reason}\0${record.at}`;
   return after > before;
 }
 

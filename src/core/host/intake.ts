@@ -157,7 +157,8 @@ export class Intake {
   }
 
   #requestRecords(input: Message): boolean {
-    const [{ admission, letters }, { envelope }] = [this.#parts, input];
+    const { admission, letters } = this.#parts;
+    const { envelope } = input;
     const key = commandedLetter(envelope);
     if (key === null) return this.#parts.prefetch(admission.target(envelope.type)?.room ?? '', envelope);
     if (input.pinned === null) letters.pin((input.pinned = key));

@@ -104,7 +104,8 @@ export class Queries {
   /** Reads once the commits that were issued so far are durable, so that the answer has every letter of those. */
   #readLetters(query: Query, loaded: Incarnation, question: Extract<own.HostQuestion, { kind: `dead-${string}` }>): void {
     this.#checkOpen(own.HOST_ACTOR);
-    const [{ letters }, { changes }] = [loaded, loaded.letters];
+    const { letters } = loaded;
+    const { changes } = loaded.letters;
     const readPage = (after: string | null, total: number): void =>
       this.#fetch(query, loaded, letterRange(after, own.LETTERS_PAGE), (records) => {
         let chars = 0;

@@ -168,7 +168,8 @@ function compareRecords(commit: JournaledCommit, batch: Batch): Difference | nul
   const expected = actorRecordValues(commit.writes);
   const actual = actorRecordValues(batch.writes.list);
   for (const at of new Set([...expected.keys(), ...actual.keys()])) {
-    const [original, replayed] = [expected.get(at) ?? 'not written', actual.get(at) ?? 'not written'];
+    const original = expected.get(at) ?? 'not written';
+    const replayed = actual.get(at) ?? 'not written';
     if (original !== replayed) return { what: `record ${at}`, ...aroundDifference(original, replayed) };
   }
   return null;
@@ -252,7 +253,8 @@ function compareEntries(
   first: number,
 ): (Difference & { readonly entry: number }) | null {
   for (let i = 0; i < Math.max(written.length, batch.entries.length); i++) {
-    const [original, replayed] = [written[i], batch.entries[i]];
+    const original = written[i];
+    const replayed = batch.entries[i];
     const entry = original?.header.index ?? first;
     const expected = original === undefined ? 'no entry' : entryText(original.header, original.body && fromUtf8(original.body));
     const actual = replayed === undefined ? 'no entry' : entryText(replayed, original?.body === null ? null : replayed.body);

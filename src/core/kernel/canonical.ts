@@ -109,7 +109,8 @@ export function equalJson(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) || Array.isArray(b))
     return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
-  const [left, right] = [Object.entries(a), b as Readonly<Record<string, unknown>>];
+  const left = Object.entries(a);
+  const right = b as Readonly<Record<string, unknown>>;
   return (
     left.length === Object.keys(right).length &&
     left.every(([name, each]) => Object.hasOwn(right, name) && equalJson(each, right[name]))

@@ -88,9 +88,11 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   const bad = ring.verify(id, 'certificate', body, bytes.subarray(end), now);
   if (bad !== null) return { ok: false, refusal: bad };
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const [layout, bits] = [body[0]!, body[1]!];
+  const layout = body[0]!;
+  const bits = body[1]!;
   if (layout !== 1 || bits === 0 || bits >= 1 << KINDS.length) return refuse('invalid', 'unsupported certificate format');
-  const [from, until] = [Number(view.getBigUint64(20)), Number(view.getBigUint64(28))];
+  const from = Number(view.getBigUint64(20));
+  const until = Number(view.getBigUint64(28));
   if (!Number.isSafeInteger(until) || until <= from || until - from > CERTIFICATE_LIFE_MAX) {
     return refuse('invalid', `the certificate is valid from ${from} to ${until}, but the limit is ${CERTIFICATE_LIFE_MAX} ms`);
   }

@@ -184,7 +184,9 @@ function readEnvelope(attributes: AttributeReader, now: Millis): Envelope {
   if (!/^application\/json(\s*;\s*charset=utf-8)?$/i.test(attributes.text('datacontenttype', 'application/json'))) {
     attributes.refuse('its datacontenttype is not application/json');
   }
-  const [eventId, source, isTimed] = [attributes.text('id'), attributes.text('source'), attributes.has('time')];
+  const eventId = attributes.text('id');
+  const source = attributes.text('source');
+  const isTimed = attributes.has('time');
   const { time, finer } = isTimed ? attributes.instant('time') : { time: now, finer: '' };
   const isNativeEvent = isId(eventId) && isTimed && finer === '';
   const foreign = isNativeEvent ? null : foreignEventIds(source, { id: eventId, isTimed, finer });
@@ -345,7 +347,8 @@ function parseInstant(text: string): Instant | null {
     number,
   ];
   const millis = Number((match[7] ?? '').padEnd(3, '0'));
-  const [offsetHour, offsetMinute] = [Number(match[10] ?? 0), Number(match[11] ?? 0)];
+  const offsetHour = Number(match[10] ?? 0);
+  const offsetMinute = Number(match[11] ?? 0);
   if (hour > 23 || minute > 59 || second > 59 || offsetHour > 23 || offsetMinute > 59) return null;
   const local = Date.UTC(year, month - 1, day, hour, minute, second, millis);
   if (new Date(local).toISOString().slice(0, 10) !== text.slice(0, 10)) return null;

@@ -136,7 +136,8 @@ export class ConnectionSetup {
    * the peer signed, and compares it with this host's contracts.
    */
   #conclude(send: Uint8Array | null): Result<ConnectionSetupStep> {
-    const [session, peerList] = [this.#session, this.#peerList];
+    const session = this.#session;
+    const peerList = this.#peerList;
     if (session === null || peerList === null) return { ok: true, value: { send, met: null } };
     if (!equalBytes(this.#self.crypto.hash(peerList), session.peerContracts))
       return refuse('bad-signature', `the contract list is not the one that ${session.peer} signed`);

@@ -388,7 +388,8 @@ function corrupt(problem: string): { readonly ok: false; readonly refusal: Refus
 
 /** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
 function numericSectionOffset(bytes: Uint8Array, start: number): number {
-  const [flags, moreFlags] = [bytes[start + 6]!, bytes[start + 7]!];
+  const flags = bytes[start + 6]!;
+  const moreFlags = bytes[start + 7]!;
   const end =
     start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
   if ((moreFlags & HAS_LISTS) === 0) return end;
@@ -458,7 +459,9 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   // These two read an optional field if it is present, and advance `at` past it.
   const readCounter = (bit: number): number => ((moreFlags & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
   const readName = (isPresent: boolean): string => (isPresent ? from.next(u16(bytes, (at += 2) - 2)) : '');
-  const [sequence, haltEpoch, dependsOn] = [readCounter(HAS_SEQUENCE), readCounter(HAS_HALT_EPOCH), readCounter(HAS_DEPENDENCY)];
+  const sequence = readCounter(HAS_SEQUENCE);
+  const haltEpoch = readCounter(HAS_HALT_EPOCH);
+  const dependsOn = readCounter(HAS_DEPENDENCY);
   const key = readName((flags & HAS_KEY) !== 0);
   const keyId = readName((moreFlags & HAS_KEY_ID) !== 0);
   const session = readName((moreFlags & HAS_SESSION) !== 0);

@@ -70,7 +70,8 @@ const EFFORT_MAX = 60_000;
 const SHRINK_MAX = 400;
 
 export function compareVersions(before: Version, after: Version): Evolution {
-  const [old, current] = [new CompiledSchema(before.schema), new CompiledSchema(after.schema)];
+  const old = new CompiledSchema(before.schema);
+  const current = new CompiledSchema(after.schema);
   const terms = compareTerms(before.terms ?? {}, after.terms ?? {});
   const strict = checkBothDirections(old, current, 'strict');
   const live = applyOptionChanges(checkBothDirections(old, current, 'live'), terms);

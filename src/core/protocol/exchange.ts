@@ -198,7 +198,8 @@ export class Exchange {
   /** Adds an address to a group, a topic, a topic bucket or a pool. Joining again has no effect. */
   join(address: string, to: string): void {
     assertJoinable(address, to);
-    const [queue, target] = [this.#ensureQueue(address), this.#ensureQueue(to)];
+    const queue = this.#ensureQueue(address);
+    const target = this.#ensureQueue(to);
     assert(
       queue && target,
       `${address} cannot join ${to}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; leave some groups first`,
@@ -210,7 +211,8 @@ export class Exchange {
   }
 
   leave(address: string, from: string): void {
-    const [queue, target] = [this.#queues.get(address), this.#queues.get(from)];
+    const queue = this.#queues.get(address);
+    const target = this.#queues.get(from);
     if (queue === undefined || target === undefined || !queue.memberOf.delete(target)) return;
     target.members = target.members.filter((member) => member !== queue);
     this.#removeIfUnused(target);

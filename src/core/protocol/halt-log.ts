@@ -337,7 +337,8 @@ export class HaltLog {
     for (const { role, publicKey, signature } of signatures) {
       if (!signerRoles(this.#authority.signers, publicKey).includes(role))
         return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
-      const [key, proof] = [fromHex(publicKey), fromHex(signature)];
+      const key = fromHex(publicKey);
+      const proof = fromHex(signature);
       if (key === null || proof === null || !verifyInContext('halt-order', bytes, proof, key, this.#crypto))
         return `the signature of ${role} does not match this ${order.kind}`;
     }

@@ -283,7 +283,8 @@ export class Handshake {
 
   #createSession(agreed: Agreed, role: 'initiator' | 'responder', now: Millis): PeerSession {
     const { secrets, peer, peerKeyId, peerContracts, version } = agreed;
-    const [initiatorKey, responderKey] = [secrets.slice(0, 32), secrets.slice(32, 64)];
+    const initiatorKey = secrets.slice(0, 32);
+    const responderKey = secrets.slice(32, 64);
     const session = new PeerSession(
       {
         id: secrets.slice(96, 104),

@@ -182,7 +182,8 @@ function simplifyUnevaluated(schema: SchemaObject): SchemaObject {
 /** Describes the first validation keyword whose value is malformed, or returns null. */
 export function findMalformedKeyword(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
-    const [list, record] = [Array.isArray(value), isSchemaObject(value)];
+    const list = Array.isArray(value);
+    const record = isSchemaObject(value);
     let isValid = true;
     if (SCHEMA_KEYWORDS.includes(keyword))
       isValid = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));

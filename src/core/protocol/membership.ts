@@ -156,7 +156,8 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
     return { why: 'the record is not signed by the new key' };
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const [from, until] = [Number(view.getBigUint64(20)), Number(view.getBigUint64(28))];
+  const from = Number(view.getBigUint64(20));
+  const until = Number(view.getBigUint64(28));
   const name = body.subarray(HEAD_BYTES);
   const member = name.every((byte) => byte < 0x80) ? fromUtf8(name) : '';
   const hasBlankFields = kind === 'revoked' ? until === 0 && equalBytes(publicKey, NO_KEY) : true;

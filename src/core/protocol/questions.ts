@@ -24,7 +24,8 @@ export function isQuestion(message: string): boolean {
  */
 export function messageTail(message: string, max: number): string {
   if (message.length <= max) return message;
-  const [tail, asks] = [message.slice(-max), isQuestion(message)];
+  const tail = message.slice(-max);
+  const asks = isQuestion(message);
   if (isQuestion(tail) === asks) return tail;
   const question = asks ? message.replaceAll(CODE, '…').split('\n').findLast(isQuestion) : undefined;
   const end = question === undefined ? 0 : question.replaceAll(URL, (url) => ' '.repeat(url.length)).search(QUESTION_MARK) + 1;

@@ -8,7 +8,8 @@ export const BLOB_FIELD = '$skein.blob.v1';
 export function referencedBlob(stored: unknown): { readonly sha256: string; readonly bytes: number } | null {
   const blob = getField(stored, BLOB_FIELD);
   if (blob === undefined) return null;
-  const [sha256, bytes] = [getField(blob, 'sha256'), getField(blob, 'bytes')];
+  const sha256 = getField(blob, 'sha256');
+  const bytes = getField(blob, 'bytes');
   return typeof sha256 === 'string' && /^[0-9a-f]{64}$/.test(sha256) && typeof bytes === 'number' ? { sha256, bytes } : null;
 }
 

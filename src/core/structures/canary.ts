@@ -51,7 +51,8 @@ export function judgeCanary(
   share: number,
   { odds, costMax }: CanaryRules,
 ): CanaryVerdict {
-  const [currentBounds, canaryBounds] = [rateBounds(now, odds), rateBounds(next, odds)];
+  const currentBounds = rateBounds(now, odds);
+  const canaryBounds = rateBounds(next, odds);
   if (canaryBounds.low > Math.max(allowed, currentBounds.high)) return 'worse';
   return (canaryBounds.high - Math.max(allowed, currentBounds.low)) * share <= costMax * 100 ? 'harmless' : 'open';
 }
@@ -80,7 +81,8 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
  * first towards the second, that satisfies it.
  */
 function lastSatisfying(satisfying: number, failing: number, predicate: (value: number) => boolean): number {
-  let [yes, no] = [satisfying, failing];
+  let yes = satisfying;
+  let no = failing;
   while (Math.abs(no - yes) > 1) {
     const between = Math.floor((yes + no) / 2);
     if (predicate(between)) yes = between;

@@ -71,7 +71,8 @@ export type Worth = (isMember: Uint8Array) => number;
  */
 export function shapleyValues(players: number, worth: Worth, random: Random): Float64Array {
   if (players <= EXACT_PLAYERS_MAX) return exactValues(players, worth);
-  const [sums, isMember] = [new Float64Array(players), new Uint8Array(players)];
+  const sums = new Float64Array(players);
+  const isMember = new Uint8Array(players);
   const order = Array.from({ length: players }, (_, player) => player);
   for (let sample = 0; sample < SAMPLED_ORDERS; sample++) {
     let before = worth(isMember.fill(0));
@@ -94,7 +95,9 @@ function exactValues(players: number, worth: Worth): Float64Array {
   // given member is preceded by exactly the coalition's other members.
   const weights = [0, 1 / players];
   for (let size = 1; size < players; size++) weights.push((weights[size]! * size) / (players - size));
-  const [values, worths, isMember] = [new Float64Array(players), new Float64Array(1 << players), new Uint8Array(players)];
+  const values = new Float64Array(players);
+  const worths = new Float64Array(1 << players);
+  const isMember = new Uint8Array(players);
   for (let coalition = 0; coalition < worths.length; coalition++) {
     for (let player = 0; player < players; player++) isMember[player] = (coalition >> player) & 1;
     worths[coalition] = worth(isMember);

@@ -92,7 +92,8 @@ export class HealthRollup {
     if (from === to) return [];
     for (let node = agent; node !== -1; node = this.#parent[node]!) moveCount(this.#leaves, node, from, to);
     const changes: HealthChange[] = [];
-    let [before, after] = [from, to];
+    let before = from;
+    let after = to;
     for (let node = agent; before !== after;) {
       this.#state[node] = after;
       changes.push({ node, from: healthName(before), to: healthName(after) });

@@ -69,7 +69,8 @@ export class LargeMap<K extends string | number, V> {
 
   #split(): void {
     const from = this.#buckets.length - this.#round;
-    const [stay, move] = [new Map<K, V>(), new Map<K, V>()];
+    const stay = new Map<K, V>();
+    const move = new Map<K, V>();
     for (const [key, value] of this.#buckets[from]!) {
       (hashMapKey(key) & this.#round ? move : stay).set(key, value);
     }

@@ -71,7 +71,8 @@ function barycentre(dag: Dag, node: number, forward: boolean, members: readonly 
   const start = forward ? dag.predecessorStart : dag.successorStart;
   const neighbour = forward ? dag.predecessor : dag.successor;
   const middle = (i: number): number => row[i]! - (members[dag.depth[i]!]!.length - 1) / 2;
-  const [from, to] = [start[node]!, start[node + 1]!];
+  const from = start[node]!;
+  const to = start[node + 1]!;
   if (from === to) return middle(node);
   let sum = 0;
   for (let e = from; e < to; e++) sum += middle(neighbour[e]!);

@@ -87,7 +87,8 @@ export class MerkleRange {
     const completed = new Uint8Array((merkleNodesIn(after) - merkleNodesIn(before)) * width);
     const peaks: Uint8Array[] = [];
     let row = leaves; // the current level's new nodes, with the indexes from `first` to `end`
-    let [first, end] = [before, after];
+    let first = before;
+    let end = after;
     for (let level = 1, leavesPerNode = 2; first < end; level++, leavesPerNode *= 2) {
       if (first % 2 === 1) {
         row = concat(this.#peaks.pop()!, row);
@@ -103,7 +104,8 @@ export class MerkleRange {
         pairs.set(row.subarray(from, from + 2 * width), to);
       }
       row = hashEach(pairs, 1 + 2 * width);
-      [first, end] = [first / 2, end / 2];
+      first = first / 2;
+      end = end / 2;
       for (let node = first; node < end; node++) {
         const last = (node + 1) * leavesPerNode - 1; // the leaf that completes it
         const at = merkleNodesIn(last) - merkleNodesIn(before) + level - 1;
@@ -211,9 +213,13 @@ export function checkInclusion({ index, size, leaf, root, path }: Inclusion, has
     // The sibling is on the left. A last node without a right sibling moves up unchanged until it has a left one.
     if (at % 2 === 1 || at === last) {
       node = merkleNode(step, node, hash);
-      while (at % 2 === 0 && at !== 0) [at, last] = [at / 2, half(last)];
+      while (at % 2 === 0 && at !== 0) {
+        last = half(last);
+        at = at / 2;
+      }
     } else node = merkleNode(node, step, hash);
-    [at, last] = [half(at), half(last)];
+    at = half(at);
+    last = half(last);
   }
   if (last !== 0) return invalid('the proof is too short for the size of the log');
   return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
@@ -246,7 +252,10 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
   // As in `checkInclusion`, starting from the last peak of the earlier log.
   let at = before - 1;
   let last = size - 1;
-  while (at % 2 === 1) [at, last] = [half(at), half(last)];
+  while (at % 2 === 1) {
+    at = half(at);
+    last = half(last);
+  }
   // If the earlier size is a power of two, the earlier root is itself a node of the later log.
   const start = at === 0 ? rootBefore : path[0];
   if (start === undefined) return invalid('the proof is empty');
@@ -257,9 +266,13 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
     if (at % 2 === 1 || at === last) {
       nodeBefore = merkleNode(step, nodeBefore, hash);
       node = merkleNode(step, node, hash);
-      while (at % 2 === 0 && at !== 0) [at, last] = [at / 2, half(last)];
+      while (at % 2 === 0 && at !== 0) {
+        last = half(last);
+        at = at / 2;
+      }
     } else node = merkleNode(node, step, hash);
-    [at, last] = [half(at), half(last)];
+    at = half(at);
+    last = half(last);
   }
   if (last !== 0) return invalid('the proof is too short for the size of the log');
   if (!equalBytes(nodeBefore, rootBefore)) return invalid('the proof leads to a different earlier root');

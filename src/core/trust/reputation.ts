@@ -150,7 +150,8 @@ function adjustCounter(counters: Map<string, Map<string, Counter>>, bucket: Mill
 
 /** Exponentiation by squaring. Unlike `Math.pow`, it gives the same result on every machine. */
 export function power(base: number, exponent: number): number {
-  let [result, square] = [1, base];
+  let result = 1;
+  let square = base;
   for (let rest = exponent; rest > 0; rest = Math.floor(rest / 2)) {
     if (rest % 2 === 1) result *= square;
     square *= square;

@@ -68,7 +68,8 @@ async function startInstance(
   definition: FleetDefinition,
   how: OpenFleetOptions & { readonly home: string },
 ): Promise<FleetInstance> {
-  const [{ name }, { home }] = [definition, how];
+  const { name } = definition;
+  const { home } = how;
   const emitEvent = guarded(`onEvent of fleet ${name}`, how.onEvent);
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);

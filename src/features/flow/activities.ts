@@ -243,7 +243,8 @@ export class FlowActivities {
       this.#suspendedInMemory.delete(key);
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
-      const [loads, thisRun] = [this.#loadCount, { isNewest: true }];
+      const loads = this.#loadCount;
+      const thisRun = { isNewest: true };
       const earlier = this.#newest.get(key);
       if (earlier !== undefined) earlier.isNewest = false;
       this.#newest.set(key, thisRun);

@@ -9,7 +9,8 @@ export function eitherName<O extends object, A extends keyof O & string, B exten
   name: A,
   deprecated: B,
 ): O[A] | O[B] {
-  const [value, old] = [options[name], options[deprecated]];
+  const value = options[name];
+  const old = options[deprecated];
   if (value === undefined) return old;
   if (old !== undefined && !isDeepStrictEqual(value, old))
     throw new InvalidOptionError(

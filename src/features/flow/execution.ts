@@ -219,7 +219,9 @@ export class Execution {
 
   /** Continues a suspended handler in a new run. Never rejects. */
   resume(link: StepLink, signal: AbortSignal): Promise<RunEnd> {
-    [this.#link, this.#signal, this.#end] = [link, signal, null];
+    this.#link = link;
+    this.#signal = signal;
+    this.#end = null;
     this.log.values.beginRun();
     this.#signals.graph.setRecording(this.#signals.graph.isComplete);
     return new Promise((resolve) => {
@@ -518,7 +520,8 @@ export class Execution {
    * Call after any change of state. If the run has ended and nothing is pending, this resolves the promise of `run` or `resume`.
    */
   #finishIfIdle(): void {
-    const [end, finish] = [this.#end, this.#finish];
+    const end = this.#end;
+    const finish = this.#finish;
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0)) return;

@@ -31,7 +31,8 @@ export interface FunctionRange {
 export function tokenize(source: string): Token[] {
   const tokens: Token[] = [];
   const open: number[] = [];
-  let [offset, startsLine] = [0, false];
+  let offset = 0;
+  let startsLine = false;
   for (const { type, value } of jsTokens(source)) {
     if (SKIPPED.test(type)) startsLine ||= value.includes('\n');
     else {
@@ -76,7 +77,8 @@ export function findFunctions(tokens: readonly Token[]): FunctionRange[] {
 
 /** The index of the first token of each element between a bracket and its closing one. */
 export function listElements(tokens: readonly Token[], bracket: number): number[] {
-  const [starts, end] = [[bracket + 1], tokens[bracket]?.closer ?? bracket];
+  const starts = [bracket + 1];
+  const end = tokens[bracket]?.closer ?? bracket;
   for (let index = bracket + 1; index < end; index = (tokens[index]!.closer ?? index) + 1)
     if (tokens[index]!.text === ',') starts.push(index + 1);
   return starts.filter((start) => start < end);
@@ -92,7 +94,8 @@ function isCloser(text: string): boolean {
 function expressionEnd(tokens: readonly Token[], start: number): number {
   let conditions = 0;
   for (let index = start; index < tokens.length; index = (tokens[index]!.closer ?? index) + 1) {
-    const [{ text, isName, startsLine }, previous] = [tokens[index]!, tokens[index - 1]!];
+    const { text, isName, startsLine } = tokens[index]!;
+    const previous = tokens[index - 1]!;
     if (text === '?') conditions += 1;
     if (text === ',' || text === ';' || isCloser(text) || (text === ':' && (conditions -= 1) < 0)) return index - 1;
     // In code without semicolons, a name on a new line starts a statement if the expression before it is complete.

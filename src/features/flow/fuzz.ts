@@ -147,7 +147,8 @@ async function runSequence(
       memory = result.memory === undefined ? memory : result.memory;
       outcomes.push(result as unknown as Json);
     } catch (error) {
-      const [what, { retryable }] = [errorMessage(error), error as { readonly retryable?: boolean }];
+      const what = errorMessage(error);
+      const { retryable } = error as { readonly retryable?: boolean };
       if (retryable !== false) return { said: '', threw: what.split('\n')[0]! };
       outcomes.push(what);
     }

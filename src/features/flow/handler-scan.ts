@@ -130,7 +130,8 @@ class HandlerScan {
   }
 
   #useAt(index: number): Omit<UnstableUse, 'offset'> | null {
-    const [name, next] = [this.#text(index), this.#text(index + 1)];
+    const name = this.#text(index);
+    const next = this.#text(index + 1);
     const owner = this.#isMember(index) ? this.#text(index - 2) : null;
     // Compilers call an imported function as `(0, module.name)(...)`.
     const isCalled = next === '(' || (next === ')' && this.#text(index + 2) === '(');

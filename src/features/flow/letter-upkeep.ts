@@ -24,7 +24,9 @@ export class LetterUpkeep {
 
   /** `mayOffload` is false while a node that would not find the offloaded records may take over the partition. */
   constructor(port: Pick<FlowPort, 'read'>, send: (request: Request) => Promise<void>, mayOffload: () => boolean = () => true) {
-    [this.#port, this.#send, this.#mayOffload] = [port, send, mayOffload];
+    this.#port = port;
+    this.#send = send;
+    this.#mayOffload = mayOffload;
   }
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {

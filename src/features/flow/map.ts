@@ -61,7 +61,8 @@ export function startMap(
       const [number, storedDigest] = stored as [number, string];
       const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
       const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
-      const [collected, failures] = [Array.from<unknown>({ length: values.length }), [] as ItemFailure[]];
+      const collected = Array.from<unknown>({ length: values.length });
+      const failures: ItemFailure[] = [];
       let next = 0;
       const work = async (): Promise<void> => {
         while (next < (failures.length === 0 ? queue.length : resumed)) {

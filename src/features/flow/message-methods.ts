@@ -188,7 +188,8 @@ function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   const parts = given.toSorted((a, b) => Number(b.isOffered) - Number(a.isOffered));
   const first = <T>(pick: (part: MessagePart) => T | null | undefined): T | undefined =>
     parts.map(pick).find((one) => one != null) ?? undefined;
-  const [name, error] = [first((part) => part.name), first((part) => part.error?.message)];
+  const name = first((part) => part.name);
+  const error = first((part) => part.error?.message);
   const user = first((part) => part.user);
   return {
     id: parts[0]!.id,

@@ -143,7 +143,10 @@ export class Publisher {
       execution.isSpoiled = true;
       return DONE;
     }
-    if (this.#part !== execution.lastEnded) [this.#part, this.#count] = [execution.lastEnded, 0];
+    if (this.#part !== execution.lastEnded) {
+      this.#part = execution.lastEnded;
+      this.#count = 0;
+    }
     if ((this.#count += 1) <= (execution.log.written.get(this.#part) ?? 0)) return DONE;
     const capacity = this.#add({ ...make(this.#part), part: [this.#part, this.#count] });
     return capacity === DONE ? capacity : execution.hold(capacity);

@@ -71,7 +71,8 @@ async function* scan(
       if (at >= to) return;
       if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) continue;
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
-      const [agent, outcome] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
+      const agent = input.key.slice(0, input.key.indexOf('/'));
+      const outcome = input.outcome.value;
       const intent = JSON.parse(runningActivities.get(input.key) ?? 'null') as Pick<
         Completion,
         'payload' | 'idempotencyKey'

@@ -140,7 +140,8 @@ export async function replayWith(
       (outcome) => comparableOutcome(outcome, payload, blobs),
       (error: unknown) => ({ threw: errorMessage(error) }),
     );
-    const [expected, actual] = [canonicalJson(await comparableOutcome(recorded, payload, blobs)), canonicalJson(replayed)];
+    const expected = canonicalJson(await comparableOutcome(recorded, payload, blobs));
+    const actual = canonicalJson(replayed);
     totals.messages += 1;
     totals.before = sha256Hex(totals.before + expected);
     totals.after = sha256Hex(totals.after + actual);

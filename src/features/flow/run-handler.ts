@@ -284,7 +284,8 @@ class HandlerRun implements SuspendedRun {
 
   /** Whether a simulation wants to compare the handler's outcome with that of a replay. That needs every operation's result. */
   #wantsReplay(returned: unknown): boolean {
-    const [{ observer }, { started }] = [this.#replayCheck, this.#execution];
+    const { observer } = this.#replayCheck;
+    const { started } = this.#execution;
     if (
       observer === undefined ||
       started.size === 0 ||
@@ -490,7 +491,8 @@ class HandlerRun implements SuspendedRun {
     const spend = scope === null ? acceptSpend(report) : withoutOverlap(scope, report);
     const isCounted = spend.tokens === 0 && acceptSpend(report).tokens > 0;
     const details = isCounted ? { ...report, inputTokens: undefined, outputTokens: undefined } : report;
-    const [{ spends = 0, compensating }, { outputTokens }] = [this.#payload, details];
+    const { spends = 0, compensating } = this.#payload;
+    const { outputTokens } = details;
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
     void this.#execution.send({
       do: 'spend',
@@ -550,7 +552,9 @@ class HandlerRun implements SuspendedRun {
 
   /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */
   async #complete(returned: unknown): Promise<Completed> {
-    const [{ blobs, flow, io }, { name }, stored] = [this.#environment, this.#plan, this.#storedState];
+    const { blobs, flow, io } = this.#environment;
+    const { name } = this.#plan;
+    const stored = this.#storedState;
     const result = this.#acceptResult(returned);
     let emitted: Emitted[] = [];
     for (const { contract, data, workId } of this.#emitted.splice(0)) {

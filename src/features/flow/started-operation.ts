@@ -22,7 +22,8 @@ export function createOperation(
   noteAwaited: (started: StartedOperation) => void,
 ): StartedOperation {
   const { at, isUncertain } = placed;
-  let [resolve, reject]: StartedOperation['resolve'][] = [];
+  let resolve: StartedOperation['resolve'] | undefined;
+  let reject: StartedOperation['resolve'] | undefined;
   const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
   promise.catch(ignore); // an operation that the handler never awaits must not end the process
   promise.isUsed = false;

@@ -26,7 +26,8 @@ export const NO_STATE: StoredState = { text: null, parts: 0, chars: 0 };
 
 export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly StatePart[], what: string): Promise<StoredState> {
   if (parts.length === 0) return NO_STATE;
-  let [text, chars] = ['', 0];
+  let text = '';
+  let chars = 0;
   for (const part of parts) {
     const stored = 'value' in part ? JSON.stringify(part.value) : part.text;
     // oxlint-disable-next-line no-await-in-loop -- each part builds on the one before
@@ -56,7 +57,8 @@ export async function stateChange(blobs: Blobs, before: StoredState, state: Json
 /** The lengths of the common prefix and suffix. */
 function sharedEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
   const most = Math.min(a.length, b.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
   while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
   return { head, tail };

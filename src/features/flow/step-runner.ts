@@ -337,9 +337,10 @@ export class StepRunner {
     }
     let stored: Json = result;
     let chars = result?.length ?? 0;
-    if (result !== null && !textStaysInline(result))
-      [stored, chars] = [await storePayload(environment.blobs, result, description), 0];
-    else if (result !== null && flow?.mayShareValues() === true) stored = execution.log.values.share(result);
+    if (result !== null && !textStaysInline(result)) {
+      stored = await storePayload(environment.blobs, result, description);
+      chars = 0;
+    } else if (result !== null && flow?.mayShareValues() === true) stored = execution.log.values.share(result);
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     const send = (): void =>
       void execution.send(request, chars).then((isDurable) => {

@@ -63,7 +63,7 @@ async function* readEvents(
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
     // `last` is the number of the last batch that was read, and `checked` is the value of `last` at the previous empty page.
     // After an empty page, the message's state is looked up, because it may have ended.
-    for (let [last, checked] = [firstBatch - 1, -1]; ;) {
+    for (let last = firstBatch - 1, checked = -1; ;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
       for (const text of page ?? []) {

@@ -108,7 +108,9 @@ export class StreamTails {
   }
 
   #skipTo(tail: Tail, last: number): void {
-    [tail.last, tail.recent.length, tail.chars] = [last, 0, 0];
+    tail.last = last;
+    tail.recent.length = 0;
+    tail.chars = 0;
   }
 
   /** Removes a tail. Its readers continue from the store. */

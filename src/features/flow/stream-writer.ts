@@ -18,7 +18,8 @@ const EAGER_BATCHES = 4;
 const PAUSE_MS = 40;
 /** With many streams the pause grows, so that together they write at most this often. */
 const BATCHES_PER_SECOND_MAX = 2_500;
-const [RETRY_MS, RETRY_MS_MAX] = [50, 2_000];
+const RETRY_MS = 50;
+const RETRY_MS_MAX = 2_000;
 
 /** One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction to discard chunks. */
 export interface Published {
@@ -159,7 +160,8 @@ export class StreamWriter {
       if (shouldPause) await this.#pause(leftMs);
     }
     writers.active -= 1;
-    [this.#sending, this.#isUrgent] = [null, false];
+    this.#sending = null;
+    this.#isUrgent = false;
   }
 
   #takeBatch(): Published[] {

@@ -68,7 +68,8 @@ export function describeLeftovers(
     const logged = log.operations.get(at);
     return isRequest === true && logged?.state === 'ended' && logged.endedWith !== 'error' ? [] : [name];
   });
-  const [unread, waits]: [string[], Leftovers['waits'][number][]] = [[], []];
+  const unread: string[] = [];
+  const waits: Leftovers['waits'][number][] = [];
   for (const { at, kind, name, state, promise } of started) {
     if (kind !== 'signal' || state === 'dormant' || state === 'abandoned' || (state === 'ended' && isUsed(promise))) continue;
     const logged = log.operations.get(at);

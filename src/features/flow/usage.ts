@@ -132,10 +132,12 @@ export function spendDetails(step: StepSpending | null, report: SpendReport, spe
  * it reports itself, in either order. Updates `step`.
  */
 export function withoutOverlap(step: StepSpending, report: SpendReport): Required<Spend> {
-  const [spend, source] = [acceptSpend(report), sources.get(report) ?? ('reported' as const)];
+  const spend = acceptSpend(report);
+  const source = sources.get(report) ?? ('reported' as const);
   if (source === 'separate') return spend;
   const other = source === 'observed' ? 'reported' : 'observed';
-  const [own, counted] = [step[source] ?? NOTHING, step[other]];
+  const own = step[source] ?? NOTHING;
+  const counted = step[other];
   const rest = subtract(spend, counted ?? NOTHING);
   if (counted !== undefined) step[other] = subtract(counted, spend);
   step[source] = { tokens: own.tokens + rest.tokens, usd: own.usd + rest.usd };

@@ -72,7 +72,8 @@ export class UserAddresses {
   }
 
   async #lookUp(contract: Contract, input: Input, user: string, isSupported: boolean): Promise<ChooseAddress> {
-    const [port, name] = [this.#port, input.options?.name];
+    const port = this.#port;
+    const name = input.options?.name;
     const common = { id: input.id, idempotencyKey: scopeKey(input.idempotencyKey, undefined) };
     const derived =
       name === undefined || input.isIdCommon === true

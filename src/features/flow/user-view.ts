@@ -13,7 +13,8 @@ type FleetMethods = Omit<UserView, 'signal' | 'describe'> &
 
 export function userView(methods: Record<UserMethodName, unknown>, id: string): UserView {
   checkArgument('forUser', 'id', id, is.text);
-  const [fleet, user] = [methods as FleetMethods, userKey(id)];
+  const fleet = methods as FleetMethods;
+  const user = userKey(id);
   const asUser = (given: string | SendOptions | undefined): SendOptions => {
     const options = typeof given === 'object' && given !== null ? given : { key: given };
     if ('user' in options) throw new InvalidOptionError('send: "user" is already set by forUser');

@@ -161,7 +161,8 @@ export function openGitea(connection: Connection, server: string, repository: st
         }));
     },
     async findEnded(_branch, commit) {
-      const [account, recent] = [await api.account(), await api.get<Pull[]>('/pulls?state=closed&sort=recentupdate&limit=50')];
+      const account = await api.account();
+      const recent = await api.get<Pull[]>('/pulls?state=closed&sort=recentupdate&limit=50');
       const pull = recent.find((each) => each?.head.sha === commit && authorAccount(each) === account);
       return pull && { number: pull.number, url: pull.html_url };
     },

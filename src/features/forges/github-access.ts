@@ -65,7 +65,8 @@ async function checkPermissions(
     granted === undefined
       ? probe(api, permission, needs.base)
       : granted[permission] === 'write' || granted[permission] === PERMISSIONS[permission][1];
-  const [missing, warnings]: [string[], string[]] = [[], []];
+  const missing: string[] = [];
+  const warnings: string[] = [];
   for (const permission of ['contents', 'pull_requests', ...(needs.tickets ? (['issues'] as const) : [])] as const)
     if (!(await has(permission))) missing.push(describe(permission));
   // Anyone can read the CI results of a public repository.

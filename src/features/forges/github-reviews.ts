@@ -58,7 +58,8 @@ export async function readComments(api: GitHubApi, { id, comments, reviews, revi
     const at = submittedAtMs(review);
     const lineComments = (await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments)).filter(isListed);
     for (const each of lineComments) {
-      const [line, thread] = [each.line ?? each.originalLine, threadByComment.get(each.id)];
+      const line = each.line ?? each.originalLine;
+      const thread = threadByComment.get(each.id);
       const position = { ...(line === null ? {} : { line }), ...(each.diffHunk === '' ? {} : { hunk: each.diffHunk }) };
       texts.push([each, { at, path: each.path, ...position, ...(thread === undefined ? {} : { thread }) }]);
     }

@@ -41,7 +41,8 @@ export class RunPoller {
 
   /** `key` names the poll in the connection's account of the rate limit. */
   constructor(api: GitHubApi, key: string) {
-    [this.#api, this.#key] = [api, key];
+    this.#api = api;
+    this.#key = key;
   }
 
   /** Extends each version. While a check is pending no run is read, because the end of that check changes the version. */

@@ -96,7 +96,9 @@ export class GitLabApi {
   #requestsPerMinuteMax = Infinity;
 
   constructor({ Gitlab }: GitbeakerPackage, connection: Connection, server: string, path: string) {
-    [this.connection, this.server, this.path] = [connection, server, path];
+    this.connection = connection;
+    this.server = server;
+    this.path = path;
     const requester = (root: string, method: string) => (endpoint: string, options: RequestOptions) =>
       this.#request(method, root.replace(/\/?$/, '/') + endpoint, options);
     this.rest = new Gitlab({

@@ -92,10 +92,12 @@ export class GitLabReviews {
     const versions = current.length === 0 ? [] : await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
     return new Map(
       approvals.map((note): [Note, Comment] => {
-        const [comment, author] = [{ ...toComment(note), text: '' }, noteAuthor(note)];
+        const comment = { ...toComment(note), text: '' };
+        const author = noteAuthor(note);
         const approval = current.find(({ user }) => userAccount(user) === author);
         // A note's time has whole seconds. A note that is older than the approval belongs to an earlier one.
-        const [noteEndMs, approvedMs] = [comment.at + 1000, Date.parse(approval?.approved_at ?? '')];
+        const noteEndMs = comment.at + 1000;
+        const approvedMs = Date.parse(approval?.approved_at ?? '');
         if (
           approval === undefined ||
           approvedMs > noteEndMs ||
@@ -112,7 +114,8 @@ export class GitLabReviews {
 
   /** `diffs` keeps the comparisons that one read has already fetched. */
   async #locate(position: Position, diffs: Map<string, readonly FileDiff[]>): Promise<Pick<Comment, 'path' | 'line' | 'hunk'>> {
-    const [path, line] = [position.newPath ?? position.oldPath ?? '', position.newLine ?? position.oldLine];
+    const path = position.newPath ?? position.oldPath ?? '';
+    const line = position.newLine ?? position.oldLine;
     const { baseSha, headSha } = position.diffRefs;
     if (line === null) return { path };
     const key = digest(position);
@@ -172,13 +175,20 @@ function headDuring(versions: readonly DiffVersion[], fromMs: number, toMs: numb
 
 /** The hunk that has the position, up to its line. Undefined for a line outside the hunks, which a reviewer has unfolded. */
 function hunkUpTo(diff: string, position: Position): string | undefined {
-  let [hunk, oldLine, newLine]: [string[], number, number] = [[], NaN, NaN];
+  let hunk: string[] = [];
+  let oldLine: number = NaN;
+  let newLine: number = NaN;
   for (const text of diff.replace(/\n$/, '').split('\n')) {
     const header = /^@@ -(\d+)(?:,\d+)? \+(\d+)/.exec(text);
-    if (header !== null) [hunk, oldLine, newLine] = [[], Number(header[1]), Number(header[2])];
+    if (header !== null) {
+      hunk = [];
+      oldLine = Number(header[1]);
+      newLine = Number(header[2]);
+    }
     hunk.push(text);
     if (header !== null || text.startsWith('\\')) continue;
-    const [inOld, inNew] = [text.startsWith('+') ? null : oldLine++, text.startsWith('-') ? null : newLine++];
+    const inOld = text.startsWith('+') ? null : oldLine++;
+    const inNew = text.startsWith('-') ? null : newLine++;
     if (position.newLine === null ? inOld === position.oldLine : inNew === position.newLine) return hunk.join('\n');
   }
   return undefined;

@@ -46,8 +46,10 @@ function splitSteps(lines: readonly string[]): string[][] {
 
 /** The first failed step is normally the cause. The last one is, if the workflow allows earlier ones to fail. */
 function showSteps(steps: readonly string[][], failed: readonly string[][], charsMax: number): string {
-  const [first, last] = [failed[0]!, charsMax < TWO_STEPS_CHARS_MIN ? failed[0]! : failed.at(-1)!];
-  const [from, to] = [steps.indexOf(first), steps.indexOf(last)];
+  const first = failed[0]!;
+  const last = charsMax < TWO_STEPS_CHARS_MIN ? failed[0]! : failed.at(-1)!;
+  const from = steps.indexOf(first);
+  const to = steps.indexOf(last);
   const cutIf = (isCut: boolean): string[] => (isCut ? [CUT] : []);
   const start = render([...cutIf(from > 0), ...first, ...cutIf(to > from + 1)]);
   const after = cutIf(to < steps.length - 1);

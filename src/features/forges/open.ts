@@ -154,7 +154,8 @@ function nestedPath(remote: URL | null, env: Environment): string {
 }
 
 async function openGitHubApp(server: string, repository: string, env: Environment): Promise<ForgeClient> {
-  const [id, keyFile] = [env[APP_ID]?.trim() ?? '', env[APP_KEY_FILE]];
+  const id = env[APP_ID]?.trim() ?? '';
+  const keyFile = env[APP_KEY_FILE];
   if (id === '' || !keyFile)
     throw failure(
       'missing',

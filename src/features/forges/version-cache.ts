@@ -56,7 +56,8 @@ export class VersionCache<Item extends Listed> {
     const stamp = (item: Item, dependsOn: readonly number[] = []): string =>
       digest([item.updated_at, this.#fingerprint(item), dependsOn.map((number) => listed.has(number))]);
     const toRead = [...listed.values()].filter(({ number }) => !this.#entries.has(number));
-    let [waiting, others] = [0, 0];
+    let waiting = 0;
+    let others = 0;
     for (const [number, entry] of this.#entries) {
       const item = listed.get(number);
       if (item === undefined) this.#entries.delete(number);

@@ -162,7 +162,8 @@ export class ContextTracker {
     // The tools that are running must not store the restored changes again, but must still find their own.
     const after = this.#takeSnapshot();
     for (const [one, { fields, ...place }] of after) {
-      const [known, old] = [this.#snapshot.get(one)?.fields, before.get(one)?.fields];
+      const known = this.#snapshot.get(one)?.fields;
+      const old = before.get(one)?.fields;
       if (fields === null || old == null) continue;
       if (known == null) after.delete(one);
       else after.set(one, { ...place, fields: rebase(known, old, fields) });

@@ -75,7 +75,8 @@ export class PromptLog {
    * without the prompt. `items` are messages of the AI SDK or items of the OpenAI Agents SDK.
    */
   next(name: string, items: readonly unknown[], chat?: ChatPrompt): (withPrompt: boolean) => PromptRecord {
-    const [previous, prompt] = [this.#last, { items: [...items], chat }];
+    const previous = this.#last;
+    const prompt = { items: [...items], chat };
     this.#last = prompt;
     const earlier = items
       .filter((item) => messageRole(item) !== 'system')
@@ -112,9 +113,11 @@ function recordPrompt(
 
 /** Sorting keys is slow, so it is skipped for the messages that `last` has too. */
 function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
-  const [context, history]: [ModelMessage[], ModelMessage[]] = [[], []];
+  const context: ModelMessage[] = [];
+  const history: ModelMessage[] = [];
   for (const item of items) {
-    const [role, parts] = [messageRole(item), modelParts(item)];
+    const role = messageRole(item);
+    const parts = modelParts(item);
     const [first] = parts;
     if (first === undefined) continue;
     const background =

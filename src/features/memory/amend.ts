@@ -90,7 +90,8 @@ async function revise(
   person: string,
 ): Promise<Amended> {
   const { text } = revision;
-  const [changed, remaining]: [string[], string[]] = [[], []];
+  const changed: string[] = [];
+  const remaining: string[] = [];
   for (const { id, object, text: before } of targets) {
     // An extracted fact has its value beside its text, where searches would still find it.
     const value = object === null || text === before ? {} : { object: text.slice(0, VALUE_CHARS_MAX).toWellFormed() };

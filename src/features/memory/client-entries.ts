@@ -72,7 +72,8 @@ export abstract class EntryMethods extends SharingMethods {
   /** The memory with this id, or null if there is none or it was erased. */
   get(id: string, caller: Pick<MemoryCaller, 'user'> = {}): memory.EngramRecord | null {
     checkArgument('get', 'id', id, is.string);
-    const [user, record] = [userOfRead('get', caller), this.#records.engram(id)];
+    const user = userOfRead('get', caller);
+    const record = this.#records.engram(id);
     return user === null || isScopeOfUser(record?.scope ?? '', user) ? record : null;
   }
 

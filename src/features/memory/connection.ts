@@ -273,7 +273,8 @@ class Connection {
   #release(pauseMs: number): void {
     const opened = this.#opened;
     if (opened === null) return;
-    [this.#opened, this.#link] = [null, null];
+    this.#opened = null;
+    this.#link = null;
     this.#released = opened
       .close()
       .catch((error: unknown) => warn(`the memory in ${this.#options.home} did not close cleanly: ${errorMessage(error)}`))

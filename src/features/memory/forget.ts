@@ -14,7 +14,8 @@ const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
 // How often, and how many times, to check for pending `ctx.learn` requests. A fleet keeps such a request until it has stored or
 // abandoned the memory, and deletes it shortly afterwards.
-const [PENDING_MS, PENDING_POLLS] = [100, 20];
+const PENDING_MS = 100;
+const PENDING_POLLS = 20;
 
 /** The result of `Memory.forget`. Everything that was asked for is erased on this replica if `missing` and `kept` are empty. */
 export interface Erasure {

@@ -32,7 +32,8 @@ export interface MemoryIdentity {
 /** Reads a memory's identity from its files, and creates the keys on first use. */
 export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIdentity> {
   const { home, host } = options;
-  const [name, address] = [memoryHostName(options), memoryAddress(options)];
+  const name = memoryHostName(options);
+  const address = memoryAddress(options);
   const { crypto } = await openCrypto();
   await unlockClusterKey(options);
   const path = join(home, 'memory', ...(host === undefined ? [] : [host]), 'author.seed');
@@ -59,7 +60,8 @@ export function shareSecret(home: string, secret: string): void {
 
 /** The at-rest keys of an encrypted memory, or null if it is not encrypted. */
 export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
-  const [{ home }, passphrase] = [options, resolvePassphrase(options)];
+  const { home } = options;
+  const passphrase = resolvePassphrase(options);
   const name = memoryHostName(options);
   const path = join(home, 'memory', `${name}.keys`);
   if (passphrase !== '') return new SegmentKeys({ path, master: deriveMasterKey(passphrase, `memory ${name}`) });

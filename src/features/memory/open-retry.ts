@@ -47,7 +47,8 @@ export class Wait {
 
   /** Sleeps until the next attempt. Returns false if the time is up. */
   async pause(isHolderBrief: boolean): Promise<boolean> {
-    const [now, pid] = [performance.now(), holderPid(this.#options)];
+    const now = performance.now();
+    const pid = holderPid(this.#options);
     if (isHolderBrief || pid !== this.#pid) this.#extendedAt = now;
     this.#pid = pid;
     if (now - this.#extendedAt > HOLDER_MS || now - this.#start > TOTAL_MS) return false;

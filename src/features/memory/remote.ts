@@ -177,7 +177,8 @@ export async function findHolder(options: MemoryOptions, wanted = false): Promis
 /** Runs one call in the process that has the memory open. */
 export async function callHolder(options: MemoryOptions, name: string, args: readonly unknown[]): Promise<CallResult> {
   const method = IGNORED_USER.has(name) && args.some((one) => getField(one, 'user') !== undefined) ? name + FOR_USER : name;
-  const [store, proof] = [memoryStorePath(options), await proofFor(options)];
+  const store = memoryStorePath(options);
+  const proof = await proofFor(options);
   const sendRequest = async (request: object): Promise<CallResult> =>
     parseCallResult(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
   // Drop trailing undefined arguments, which JSON would turn into null.

@@ -28,7 +28,8 @@ export function buildAddReplicaRequest(
   peerInfo: { readonly address: string; readonly key: string; readonly region: string | null },
   options: { readonly authors?: readonly string[]; readonly region?: string | null },
 ): Replicate | null {
-  const [{ address, key, region }, { authors = [], region: requiredRegion = null }] = [peerInfo, options];
+  const { address, key, region } = peerInfo;
+  const { authors = [], region: requiredRegion = null } = options;
   if (requiredRegion !== null && requiredRegion !== ownRegion) {
     throw new MemoryRefused(
       'region',

@@ -239,7 +239,9 @@ function userKeyOf(caller: MemoryCaller): string | undefined {
  * id is stored nowhere but beside text that the user's erasure removes.
  */
 function ownerHeader({ type }: Pick<Contract, 'type'>, data: unknown, caller: MemoryCaller): { session?: string } {
-  const [user, scope = 'instance'] = [userKeyOf(caller), getField(data, 'scope')];
+  const user = userKeyOf(caller);
+  const given = getField(data, 'scope');
+  const scope = given === undefined ? 'instance' : given;
   const isOwn = CREATING.has(type) && typeof scope === 'string' && /^(?:instance|agent)/.test(scope);
   return user !== undefined && isOwn ? { session: JSON.stringify(user) } : {};
 }

@@ -39,7 +39,8 @@ export async function readStats(source: StatsSource, records: MemoryRecords, syn
   const counts = new Map<string, number>();
   const users = new Map<string, string>();
   const authors = new Set<string>();
-  let [engrams, archived] = [0, 0];
+  let engrams = 0;
+  let archived = 0;
   for (const record of records.engrams()) {
     counts.set(record.scope, (counts.get(record.scope) ?? 0) + 1);
     if (record.user !== undefined) users.set(record.scope, record.user);
@@ -47,7 +48,9 @@ export async function readStats(source: StatsSource, records: MemoryRecords, syn
     engrams += 1;
     if (record.archived) archived += 1;
   }
-  const [names, conflicts, peers] = [await source.scopes(), await source.conflicts(), await source.peers()];
+  const names = await source.scopes();
+  const conflicts = await source.conflicts();
+  const peers = await source.peers();
   const scopes = names.map((name) => ({
     name,
     ...(users.has(name) ? { user: users.get(name)! } : {}),

@@ -68,7 +68,8 @@ export class StreamAuth {
     if (secret === null) throw denied('the peer sent an invalid session key');
     // The order of the greetings gives each direction its own signature and key.
     const transcript = (...greetings: Greeting[]): Buffer => Buffer.from(`${CONTEXT}\n${JSON.stringify(greetings)}`);
-    const [outgoing, incoming] = [transcript(own, peer), transcript(peer, own)];
+    const outgoing = transcript(own, peer);
+    const incoming = transcript(peer, own);
     const keyFor = (bytes: Buffer): Uint8Array => crypto.derive(secret, crypto.hash(bytes), Buffer.from(CONTEXT), 32);
     const tags = frameTags(keyFor(outgoing), keyFor(incoming));
     channel.authenticate(tags);
@@ -93,7 +94,8 @@ export class StreamAuth {
  * like a modified one.
  */
 function frameTags(sendKey: Uint8Array, receiveKey: Uint8Array): FrameTags {
-  let [sent, received] = [0, 0];
+  let sent = 0;
+  let received = 0;
   const computeTag = (key: Uint8Array, position: number, bytes: Uint8Array): Buffer =>
     createHmac('sha256', key).update(`${position}\n`).update(bytes).digest().subarray(0, TAG_BYTES);
   return {

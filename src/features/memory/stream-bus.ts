@@ -75,7 +75,8 @@ export class StreamBus {
   /** Wraps the host's bus, so that messages for connected peers go to their streams. */
   wrap(base: Bus & Membership): Bus & Membership {
     const inbound = inProcessBus({ now: () => Date.now(), onUndelivered: () => {} });
-    [this.#base, this.#inbound] = [base, inbound];
+    this.#base = base;
+    this.#inbound = inbound;
     return {
       get isAway() {
         return base.isAway === true;

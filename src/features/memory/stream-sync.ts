@@ -191,7 +191,8 @@ export async function syncOverStream(
     else {
       results = await transfer.sync(accepted);
       if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(accepted);
-      const [sentCounts, receivedCounts] = [(await transfer.finish()).split(' ').map(Number), await received()];
+      const sentCounts = (await transfer.finish()).split(' ').map(Number);
+      const receivedCounts = await received();
       results = results.map((each) => {
         const i = agreed.indexOf(each.scope);
         return { ...each, received: receivedCounts[i]!, sent: Number.isSafeInteger(sentCounts[i]) ? sentCounts[i]! : 0 };
@@ -348,7 +349,8 @@ async function withDiagnostics(
   results: readonly memorySync.Synced[],
 ): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
-  const [problems, openConflicts] = [await memory.troubles(), await memory.conflicts()];
+  const problems = await memory.troubles();
+  const openConflicts = await memory.conflicts();
   return results.map((result) => {
     const { peer, scope, received, sent } = result;
     const withConflicts = { ...result, conflicts: openConflicts.filter((each) => each.scope === scope).length };

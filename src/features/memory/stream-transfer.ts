@@ -70,7 +70,8 @@ export class Transfer implements FrameSink {
       this.#trackProgress(bytes, 0);
       this.#endpoint?.receive(bytes);
     };
-    let [chunks, silent] = [channel.chunks, 0];
+    let chunks = channel.chunks;
+    let silent = 0;
     this.#heartbeat = setInterval(() => {
       channel.signal('heartbeat');
       silent = channel.chunks === chunks ? silent + 1 : 0;

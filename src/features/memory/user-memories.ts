@@ -37,7 +37,8 @@ export class UserMemories {
   readonly #ask: (question: MemoryQuestion) => Promise<unknown>;
 
   constructor(client: Client, ask: (question: MemoryQuestion) => Promise<unknown>) {
-    [this.#client, this.#ask] = [client, ask];
+    this.#client = client;
+    this.#ask = ask;
   }
 
   /** The user's own memories, followed by the common ones that were written for them. For `learned`, see `link`. */

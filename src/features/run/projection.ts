@@ -64,7 +64,8 @@ export interface RunningUsage {
 }
 
 export function runningUsage({ run }: RunView, { state, metered, attempts }: work.TaskRecord): RunningUsage | null {
-  const [last, { agents, reviewer }] = [attempts.at(-1), run.spec];
+  const last = attempts.at(-1);
+  const { agents, reviewer } = run.spec;
   const isAgent = state === 'working' && last?.cost === null && last.editedBy === undefined && last.automatic === undefined;
   const agent = isAgent ? agents.find(({ name }) => name === last.agent) : state === 'vetting' && metered ? reviewer : undefined;
   if (agent === undefined) return null;

@@ -105,7 +105,8 @@ export class Activation {
 
   /** Runs a handler under the role. Rejects with `InterruptedError` unless the lease was held from its start to its end. */
   async underRole<T>(signal: AbortSignal, handler: (signal: AbortSignal, roleFence: number | null) => Promise<T>): Promise<T> {
-    const [lease, term] = [this.#lease, this.#term];
+    const lease = this.#lease;
+    const term = this.#term;
     if (lease === null) return handler(signal, null);
     const { token } = lease;
     const lostError = new InterruptedError(`this shard does not hold the role ${this.#options.role}`);

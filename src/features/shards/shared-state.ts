@@ -45,7 +45,8 @@ export class SharedState {
     for (const { room, table, key, value } of writes) {
       if (room !== fleet.FLEET_ACTOR || table !== fleet.ENTITY_TABLE || value === null) continue;
       const record = JSON.parse(value) as fleet.EntityRecord;
-      const [before, entity] = [this.#entities.get(key), toEntity(key, record)];
+      const before = this.#entities.get(key);
+      const entity = toEntity(key, record);
       this.#entities.set(key, entity);
       this.#versions.set(key, record.versions);
       for (const check of this.#awaiting.get(key) ?? []) check();

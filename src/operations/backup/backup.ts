@@ -373,7 +373,8 @@ class Backup {
   /** Compares a database with the earlier backups. `name` is that of a store's ledger. Returns null to leave it out. */
   async #changesOf(path: string, kind: 'store' | 'database', name: string | undefined): Promise<DatabaseChanges | null> {
     const indexes = await this.#base!.chain.indexes(path);
-    const [original, staged] = [join(this.#places.home, path), join(this.#staged.home, path)];
+    const original = join(this.#places.home, path);
+    const staged = join(this.#staged.home, path);
     const diff: DiffDatabase = (database) => diffDatabase(database, indexes, staged);
     try {
       if (kind === 'database') return readFrom(existsSync(staged) ? staged : original, diff);

@@ -12,7 +12,8 @@ import { listStateFiles, MEMBER_COMMITS } from './io/index.ts';
 export function carryOverRecords(stateDirectory: string, stagingDirectory: string): void {
   if (!existsSync(stateDirectory)) return;
   for (const { path } of listStateFiles(stateDirectory)) {
-    const [local, restored] = [join(stateDirectory, path), join(stagingDirectory, path)];
+    const local = join(stateDirectory, path);
+    const restored = join(stagingDirectory, path);
     if (!existsSync(dirname(restored))) continue;
     if (path.endsWith('/erasures.jsonl')) appendFileSync(restored, readFileSync(local), { mode: 0o600 });
     else if (path.endsWith('/member-keys.jsonl'))

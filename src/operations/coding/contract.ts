@@ -139,8 +139,11 @@ export const TEXT_CHARS_MAX = 32_768;
 
 export function codingContract(agent: string): Contract<CodingRequest, CodingVerdict> {
   const closed = { additionalProperties: false } as const;
-  const [Name, Text] = [Type.String({ minLength: 1, maxLength: 200 }), Type.String()];
-  const [Flag, Word, Texts] = [Type.Optional(Type.Literal(true)), Type.Optional(Text), Type.Optional(Type.Array(Text))];
+  const Name = Type.String({ minLength: 1, maxLength: 200 });
+  const Text = Type.String();
+  const Flag = Type.Optional(Type.Literal(true));
+  const Word = Type.Optional(Text);
+  const Texts = Type.Optional(Type.Array(Text));
   const Micros = Type.Number({ minimum: 0 });
   const Landed = Type.Optional(Type.Unsafe<readonly LandedDecisions[]>({ type: 'array', items: { type: 'object' } }));
   const MaybeText = Type.Union([Text, Type.Null()]);

@@ -38,7 +38,8 @@ const RECOVERED: Summary = {
 export async function followRemote(call: TaskCall): Promise<{ currentRun: CurrentRun | null; pushed: string | null }> {
   const { branch } = call.request;
   const { remote } = call.workplace;
-  const [currentRun, pushed] = [await call.findCurrentRun(), await call.remoteTip()];
+  const currentRun = await call.findCurrentRun();
+  const pushed = await call.remoteTip();
   if (branch === undefined) {
     if (call.request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
     return { currentRun, pushed };
@@ -125,7 +126,8 @@ async function findWorkToRecover(
 
 /** Adds what is known of the remote branch to a verdict. */
 export function withBranch(call: TaskCall, verdict: CodingVerdict): CodingVerdict {
-  const [{ branch }, { bases = [], recovered }] = [call.request, call.state];
+  const { branch } = call.request;
+  const { bases = [], recovered } = call.state;
   const recovery = recovered?.message === call.ctx.message.id ? { recoveredUntil: recovered.until } : {};
   return branch === undefined ? verdict : { ...verdict, branchHead: lastSeen(call.state, branch), bases, ...recovery };
 }
@@ -164,7 +166,8 @@ export async function pushAndStoreVerdict(
     commit = await pushWork(call, { view, branch, pushed, mayRebase });
   }
   const isRebased = call.state.runId === null;
-  const [cost, before] = [totalCost(call.state), call.state.verdict];
+  const cost = totalCost(call.state);
+  const before = call.state.verdict;
   const isUnchanged = before?.version === version && before.commit === commit;
   const change = isUnchanged ? call.state.change : await readChange(call.runs.repository, view);
   const verdict = withBranch(call, {

@@ -24,7 +24,9 @@ export class ProgressReporter {
   #sending: Promise<unknown> = Promise.resolve();
 
   constructor(listener: ProgressListener | undefined, request: CodingRequest, message: string) {
-    [this.#listener, this.#request, this.#message] = [listener, request, message];
+    this.#listener = listener;
+    this.#request = request;
+    this.#message = message;
   }
 
   /** Reports are delivered in order. One that fails is dropped, because it affects only what people are shown. */

@@ -53,7 +53,9 @@ export class Remote {
   #isRemoteFound = false;
 
   constructor(repository: string, options: RemoteOptions) {
-    [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
+    this.#repository = repository;
+    this.#options = options;
+    this.#name = options.remote ?? 'origin';
   }
 
   /** Whether the branches are those of the repository itself, so that a push sends nothing anywhere. */

@@ -52,7 +52,10 @@ export class TaskCall {
     ctx: AgentContext<null, never>,
     progress: ProgressReporter,
   ) {
-    [this.#openWorkplace, this.request, this.ctx, this.meter] = [open, request, ctx, meters.get(ctx)!];
+    this.meter = meters.get(ctx)!;
+    this.#openWorkplace = open;
+    this.request = request;
+    this.ctx = ctx;
     this.progress = progress;
     this.state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetMemories.get(ctx)?.cluster;
@@ -66,7 +69,8 @@ export class TaskCall {
       throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
     const workplace = await this.#openWorkplace();
     return workplace.runExclusive(this.request.task, runtime, (closed) => {
-      [this.workplace, this.signal] = [workplace, AbortSignal.any([signal, closed])];
+      this.signal = AbortSignal.any([signal, closed]);
+      this.workplace = workplace;
       this.signal.throwIfAborted();
       const memory = fleetMemory(this.ctx, this.signal);
       this.runs = memory === null ? workplace.runs : usingMemory(workplace.runs, memory);

@@ -72,7 +72,8 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const provider = new ProviderWait(call);
     const pausedUntil = await provider.admit();
     if (pausedUntil !== null) return pausedUntil;
-    const [reserved, before] = [await call.meter.reservation(), totalCost(call.state)];
+    const reserved = await call.meter.reservation();
+    const before = totalCost(call.state);
     const { currentRun, pushed } = await followRemote(call);
     const session = await nextSession(call, currentRun, pushed);
     if (session === null || (isFree && session.isMerge !== true)) return null;
@@ -177,7 +178,8 @@ async function approveHeld(call: TaskCall, { run, view }: CurrentRun): Promise<b
   const task = view.tasks.find(({ state }) => state === 'held');
   if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
     return false;
-  const [{ approval }, { id: message }] = [call.state, call.ctx.message];
+  const { approval } = call.state;
+  const { id: message } = call.ctx.message;
   // `step` counts the activities of the run's task. If it has advanced since this same message approved the change, the change
   // is held again for new reasons, which the approval does not cover.
   if (approval?.message === message && approval.step !== task.step) return false;

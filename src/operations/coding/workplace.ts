@@ -43,7 +43,9 @@ export class Workplace {
   }
 
   private constructor(name: string, options: CodingAgentOptions, runs: Runs) {
-    [this.name, this.#options, this.runs] = [name, options, runs];
+    this.name = name;
+    this.#options = options;
+    this.runs = runs;
     this.places = repositoryPlaces(runs.repository);
     this.remote = new Remote(runs.repository, options);
     this.supervisor = options.supervisor;
@@ -154,7 +156,8 @@ export class Workplace {
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
     const entries = runs.map((run) => {
-      const [version, known] = [this.runVersion(run), this.#callers.get(run)];
+      const version = this.runVersion(run);
+      const known = this.#callers.get(run);
       return [
         run,
         version !== '' && known?.version === version ? known : { version, caller: readCaller(this.places, run) },

@@ -52,7 +52,8 @@ async function openMain(
   typedName: string | null,
   listed: ReturnType<typeof listHosts>,
 ): Promise<LetterStore | null> {
-  const [{ home }, runs] = [directory, await directory.runs()];
+  const { home } = directory;
+  const runs = await directory.runs();
   const chosen =
     typedName?.startsWith('host/') === true ? ({ ok: true, value: typedName } as const) : await chosenRun(runs, typedName);
   // A name that is not a run is taken for a host, if there are any.

@@ -27,7 +27,8 @@ export function directoryHalts(directory: Directory): HaltControl {
     active: async () => unwrap(haltsIn(home).listReadOnly()),
     list: async () => unwrap(await (await runs()).halts()),
     async resume(ids, reason, { key, person }) {
-      const [fleet, reports]: [Fleet, ResumeReport[]] = [await runsFor(person), []];
+      const fleet: Fleet = await runsFor(person);
+      const reports: ResumeReport[] = [];
       // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       for (const id of ids) reports.push(unwrap(await fleet.resumeHalt(id, reason, key)));
       return reports;

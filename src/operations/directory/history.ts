@@ -23,7 +23,8 @@ const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
 export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
   const { ledger, all = false, against = null, keys = null } = request;
   const since = request.isContinued === true ? ({ since: 'against' } as const) : {};
-  const [{ home }, runs] = [directory, await directory.runs()];
+  const { home } = directory;
+  const runs = await directory.runs();
   if (all || (ledger === null && (await runs.list()).length === 0 && existsSync(join(home, 'hosts')))) {
     if (keys !== null)
       throw failure('usage', '--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE');

@@ -13,7 +13,8 @@ const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
 
 /** Reads the status of the run or host that `subject` names. Without a subject, it reads the newest run and all hosts. */
 export async function readStatus(directory: Directory, subject: string | null): Promise<DirectoryStatus> {
-  const [{ home }, runs] = [directory, await directory.runs()];
+  const { home } = directory;
+  const runs = await directory.runs();
   const chosen = await chosenRun(runs, subject);
   const listed = subject !== null && chosen.ok ? NO_HOSTS : listHosts(home);
   const hasHosts = listed.hosts.length + listed.unreadable.length > 0;
@@ -52,7 +53,8 @@ export async function readHealth(home: string): Promise<Health> {
  * hosts. A host's samples get a `host` label.
  */
 export async function readMetrics(directory: Directory, subject: string | null): Promise<Metrics> {
-  const [{ home }, runs] = [directory, await directory.runs()];
+  const { home } = directory;
+  const runs = await directory.runs();
   const chosen = await chosenRun(runs, subject);
   const all = subject !== null && chosen.ok ? [] : listHosts(home).hosts;
   const run = chosen.ok || all.length === 0 ? unwrap(chosen) : null;

@@ -190,7 +190,8 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
     header.causation === subject;
   if (!isAboutSubject) return [];
   const { index, time: at, incarnation, commit } = header;
-  const [who, what] = [entryAuthor(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
+  const who = entryAuthor(header, body);
+  const what = formatEntry(header.kind, entry.body === null ? null : body);
   return [
     {
       entry: index,

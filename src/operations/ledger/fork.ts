@@ -188,7 +188,8 @@ async function copyChangeRefs(repository: string, from: string, run: string): Pr
  * Returns a function that renames the run everywhere in a record: in `run` fields, the branch, refs, paths and host addresses.
  */
 function runRenamer(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
-  const [oldHost, newHost] = [runHostIdentity(repository, from), runHostIdentity(repository, run)];
+  const oldHost = runHostIdentity(repository, from);
+  const newHost = runHostIdentity(repository, run);
   const prefixes: readonly (readonly [string, string])[] = [
     [`refs/heads/skein/${from}`, `refs/heads/skein/${run}`],
     [`refs/skein/${from}/`, `refs/skein/${run}/`],

@@ -28,7 +28,8 @@ export function plainInput(journalInput: JournalInput, host: string): string | u
   }
   if (input.kind !== 'activity') return undefined;
   if (room !== 'flow') return `${room}: ${input.key} ended: ${inputLine(journalInput).what}`;
-  const [{ outcome }, agent] = [input, input.key.split('/')[0]!];
+  const { outcome } = input;
+  const agent = input.key.split('/')[0]!;
   if (isBuiltInAgent(agent)) return undefined;
   // Failures and requests for approval have ledger entries of their own.
   if (outcome.status === 'cancelled') return `${agent} was stopped: ${outcome.detail}`;
@@ -134,7 +135,8 @@ export function plainTaskEntry(kind: string, body: Body): { readonly plain?: str
 }
 
 function failureText(reason: string, body: Body): string {
-  const [detail, error] = [String(body['detail']), body['error'] as ErrorInfo | undefined];
+  const detail = String(body['detail']);
+  const error = body['error'] as ErrorInfo | undefined;
   const name = failureName({ reason, detail, type: String(body['took']), error });
   const site = error !== undefined && name.startsWith('threw') ? throwSite(error) : undefined;
   return `${name}: ${detail}${site === undefined ? '' : ` (${site})`}`;

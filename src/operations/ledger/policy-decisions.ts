@@ -36,10 +36,12 @@ export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? parseEntryBody(entry) : null;
   if (body === null) return null;
   const text = (field: string): string | null => (typeof body[field] === 'string' ? body[field] : null);
-  const [reason, took] = [text('reason'), text('took')];
+  const reason = text('reason');
+  const took = text('took');
   const base = { agent: text('agent'), rules: [], id: null };
   if (entry.kind === 'activity.outcome') {
-    const [action, isRefused] = [text('name') ?? '', body['status'] === 'refused'];
+    const action = text('name') ?? '';
+    const isRefused = body['status'] === 'refused';
     const agent = action.startsWith(HANDLER) ? action.slice(HANDLER.length) : null;
     // Skip approvals and the denials of a flow's handlers, because both have their own entries. Also skip refusals that did not
     // come from the policy, such as those of a halt.

@@ -106,7 +106,8 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
   try {
     const live = readStoreStatus(path)?.opened?.alive === true;
     report = { ...report, live };
-    const [size, ledgerLength] = [storeBytes(path), readLedgerLength(path)];
+    const size = storeBytes(path);
+    const ledgerLength = readLedgerLength(path);
     const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) => new SqliteHistory(path).planPrune(before, done));
     const isNeeded = counts.entries + counts.commits > 0;
     if (isNeeded && !dryRun && live) {

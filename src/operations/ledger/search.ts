@@ -51,7 +51,8 @@ export async function searchLedgers<T>(
     return { source, left: remaining, buffer: [] as ReadEntry[] };
   });
   const items: T[] = [];
-  let [scanned, chars] = [0, 0];
+  let scanned = 0;
+  let chars = 0;
   while (items.length < limit && scanned < SCANNED_MAX && chars < CHARS_MAX) {
     const emptyReader = readers.find(({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0);
     if (emptyReader !== undefined) {
@@ -60,7 +61,10 @@ export async function searchLedgers<T>(
       // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
       const entries = await nextTurn().then(() => source.read(from, remaining - from));
       emptyReader.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
-      if (emptyReader.buffer.length === 0) [emptyReader.left, scanned] = [from, scanned + remaining - from]; // the whole batch was pruned
+      if (emptyReader.buffer.length === 0) {
+        emptyReader.left = from;
+        scanned = scanned + remaining - from;
+      } // the whole batch was pruned
       continue;
     }
     const readersWithEntries = readers.filter(({ buffer }) => buffer.length > 0);

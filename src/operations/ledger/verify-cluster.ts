@@ -66,7 +66,8 @@ interface Witness {
 }
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
-  const [{ fleet }, { isContinued = false }] = [cluster, options];
+  const { fleet } = cluster;
+  const { isContinued = false } = options;
   // Skip the note that a state directory's witness signs over all its ledgers. A checkpoint file has that note if it was saved
   // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
@@ -90,7 +91,8 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const writtenBlobs = new Set<string>();
   let uncheckedBodies = 0;
   for (const host of heads.value) {
-    const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
+    const name = ledgerName(host);
+    const origin = hostLedgerOrigin(host);
     const witnessedNotes = witnesses.flatMap(({ name: witnessName, reading }): KeptNote[] =>
       (reading?.logs ?? [])
         .filter((log) => log.origin === origin)
@@ -212,7 +214,8 @@ function findContradictions(
   isWholeFleet: boolean,
   unreached: readonly UnreachedRegion[],
 ): ReadonlySet<string> {
-  const [origins, unreachedNames] = [new Set(heads.map(hostLedgerOrigin)), unreachedLedgers(unreached)];
+  const origins = new Set(heads.map(hostLedgerOrigin));
+  const unreachedNames = unreachedLedgers(unreached);
   const found = new Set<string>();
   for (const { name: witnessName, reading } of witnesses) {
     for (const { origin, detail } of reading?.splits ?? [])

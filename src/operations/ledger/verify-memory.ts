@@ -29,7 +29,8 @@ export async function withMemoryRecords(home: string, path: string, report: Ledg
   if (verdict === undefined) return report;
   const found = verdict.findings.map((detail) => ({ index: report.entries, problem: 'record' as const, detail }));
   const memory = { memories: verdict.memories, unchecked: verdict.unchecked };
-  const [sound, findings] = [report.sound && found.length === 0, [...report.findings, ...found]];
+  const sound = report.sound && found.length === 0;
+  const findings = [...report.findings, ...found];
   return { ...report, sound, findings, memory, ...(verdict.keyMissing && { keyMissing: true }) };
 }
 

@@ -81,7 +81,8 @@ export function learnRequest(
 function parseFact(text: string): { readonly subject: string; readonly relation: string; readonly object: string } {
   const spaced = text.search(/\s=\s/);
   const at = spaced === -1 ? text.indexOf('=') : spaced + 1;
-  const [subject, object] = [text.slice(0, Math.max(0, at)).trim(), text.slice(at + 1).trim()];
+  const subject = text.slice(0, Math.max(0, at)).trim();
+  const object = text.slice(at + 1).trim();
   if (subject === '' || object === '')
     throw failure('usage', '--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
   if (subject.length > FACT_CHARS_MAX || object.length > FACT_CHARS_MAX) {

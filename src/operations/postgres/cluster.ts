@@ -30,7 +30,9 @@ export class Cluster {
   readonly #resources = new Resources();
 
   constructor(location: Location, address: ConnectClusterOptions) {
-    [this.location, this.#address, this.home] = [location, address, address.home ?? null];
+    this.location = location;
+    this.#address = address;
+    this.home = address.home ?? null;
     this.isNode = this.home !== null && recordPaths(this.home).length > 0;
   }
 

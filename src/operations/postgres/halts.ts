@@ -92,7 +92,8 @@ async function order(
   person: string | undefined,
   onRecorded: (id: string) => void,
 ): Promise<RecordedHalt> {
-  const [{ home }, { database, halts }] = [cluster, await cluster.control()];
+  const { home } = cluster;
+  const { database, halts } = await cluster.control();
   const began = performance.now();
   const operator = onBehalfOf(haltingSigner(key, home), person);
   // `names` and `share` are used only by the orders that resume a halt.

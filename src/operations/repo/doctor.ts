@@ -85,7 +85,8 @@ async function checkSandbox(): Promise<Finding> {
 
 /** Reports the free space for agents' clones, and warns if they are in a hidden directory that the user did not choose. */
 async function checkCache(): Promise<Finding> {
-  const [cache, clones] = [cacheHome(), cloneHome()];
+  const cache = cacheHome();
+  const clones = cloneHome();
   const free = `${((await freeBytesAt(clones)) / 1e9).toFixed(0)} GB free`;
   if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache)
     return warning(

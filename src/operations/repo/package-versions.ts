@@ -12,6 +12,7 @@ export function untestedVersion(name: string, project: string): { name: string; 
     devDependencies?: Record<string, string>;
   };
   const versions: Record<string, string> = { ...TESTED_ELSEWHERE, ...manifest.devDependencies };
-  const [found, tested] = [installedVersion(name, project), versions[name]];
+  const found = installedVersion(name, project);
+  const tested = versions[name];
   return found === null || tested === undefined || compareRelease(found, tested) === 0 ? null : { name, found, tested };
 }

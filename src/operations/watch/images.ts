@@ -83,7 +83,8 @@ class HtmlScanner {
   /** Returns the position after the tag's last attribute. */
   #readAttributes(html: string, from: number, isImage: boolean): number {
     const attribute = /[\s/]*([^\s/>][^\s/>=]*)(?:\s*=\s*(?:"([^"]*)"?|'([^']*)'?|([^\s>]*)))?/y;
-    let [at, needsSource] = [from, isImage];
+    let at = from;
+    let needsSource = isImage;
     attribute.lastIndex = from;
     for (let found = attribute.exec(html); found !== null; found = attribute.exec(html)) {
       at = attribute.lastIndex;

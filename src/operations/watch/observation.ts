@@ -220,7 +220,9 @@ function toRemarks({ authors, text: whole, ...comment }: PlacedComment, account:
     const commandId = `${id}${commands.length === 0 ? '' : `/${commands.length}`}/command`;
     commands.push({ id: commandId, at, by, text: '', command, place, ...(thread === undefined ? {} : { thread }) });
     const rest = parseComment(text, account);
-    [command, text, address] = [rest.command, rest.text, address ?? rest.address];
+    command = rest.command;
+    text = rest.text;
+    address = address ?? rest.address;
   }
   return [...commands, { ...comment, by, text, address, ...(unread === 0 ? {} : { unread }) }];
 }

@@ -80,7 +80,9 @@ export function taskFileTracker(path: string, doneFile: string, options: TaskFil
       ...list.tasks.flatMap(({ spec, problem }) => (done.has(spec.id) ? (problem ?? []) : [])),
     ]);
     for (const note of notes) if (!reported.has(note)) onNote?.(note);
-    [known, accepted, reported] = [tickets, list, notes];
+    known = tickets;
+    accepted = list;
+    reported = notes;
     return tickets;
   };
   let refreshing: Promise<KnownTickets> | null = null;

@@ -177,7 +177,8 @@ export function lastReply({ reply, verdict }: TicketState): NonNullable<TicketSt
 
 export function withVerdict(state: TicketState, round: Round, verdict: CodingVerdict): TicketState {
   if (verdict.recoveredUntil !== undefined) return withRecoveredWork(state, round, verdict);
-  const [before, earlierReply] = [state.verdict, lastReply(state)];
+  const before = state.verdict;
+  const earlierReply = lastReply(state);
   const isNewCommit = verdict.commit !== before?.commit;
   const askedAt = round.askedAt ?? (verdict.message === earlierReply?.text ? earlierReply.askedAt : (round.startedAt ?? 0));
   // A round that gave the agent no message leaves its last reply standing, unless someone has continued the run itself.

@@ -41,7 +41,10 @@ export class TicketTurn {
   #heading: { title: string; url: string };
 
   constructor(service: Service, ctx: AgentContext<TicketState>, id: string) {
-    [this.#service, this.#ctx, this.#id, this.#state] = [service, ctx, id, ctx.state];
+    this.#service = service;
+    this.#ctx = ctx;
+    this.#id = id;
+    this.#state = ctx.state;
     this.#writer = new TicketWriter(service, ctx, id);
     this.#heading = { title: ctx.state.card?.title ?? '', url: ctx.state.card?.url ?? '' };
   }

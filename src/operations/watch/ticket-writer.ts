@@ -16,7 +16,9 @@ export class TicketWriter {
   readonly #id: string;
 
   constructor(service: Service, ctx: AgentContext<TicketState>, id: string) {
-    [this.#service, this.#ctx, this.#id] = [service, ctx, id];
+    this.#service = service;
+    this.#ctx = ctx;
+    this.#id = id;
   }
 
   /**
@@ -47,7 +49,8 @@ export class TicketWriter {
       if (error !== null) detail = `${text.detail}\nThe ticket could not be updated: ${error.message}`.trim();
     }
     const { summary } = text;
-    const [run, pullRequest] = [state.verdict?.run || null, state.pull?.url ?? null];
+    const run = state.verdict?.run || null;
+    const pullRequest = state.pull?.url ?? null;
     this.#ctx.emit(StatusChanged, { ticket: this.#id, state: status.state, summary, detail, run, work: state.work, pullRequest });
     const isStillAsking = status.state === 'working' && state.round?.askedAt === undefined && state.isAsking === true;
     return {

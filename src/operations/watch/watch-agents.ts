@@ -148,7 +148,8 @@ async function compare(
   before: ReadonlyMap<string, Versions[number]>,
 ): Promise<{ readonly changed: Versions; readonly gone: readonly string[] }> {
   const tickets = await tracker.versions();
-  const [pulls, runs] = [await forge?.versions(ticketBranch('')), await runVersions()];
+  const pulls = await forge?.versions(ticketBranch(''));
+  const runs = await runVersions();
   const latest = await source?.latest();
   const settings = JSON.stringify(latest === undefined ? [[...people], merge, rounds] : [latest.people, latest.turn]);
   const changed = [...tickets].flatMap(([id, version]) => {

@@ -58,7 +58,8 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     // lift, and `share` is the percentage of agents that may run at first.
     const appendOrder = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
-      const [share, reason] = [kind === 'halt' ? 0 : 10, 'a drill'];
+      const share = kind === 'halt' ? 0 : 10;
+      const reason = 'a drill';
       const draft = { scope, kind, level, names: haltedEpoch, share, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
       return appended.ok ? appended.order : appended.refusal.detail;

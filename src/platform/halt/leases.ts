@@ -81,9 +81,12 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     if (why !== lastReported) onChange(why);
     lastReported = why;
   };
-  let [why, lastLeaseAt, failures] = ['the followed machine did not answer', -Infinity, 0];
+  let why = 'the followed machine did not answer';
+  let lastLeaseAt = -Infinity;
+  let failures = 0;
   const onLease = (): void => {
-    [lastLeaseAt, failures] = [performance.now(), 0];
+    lastLeaseAt = performance.now();
+    failures = 0;
     report(null);
   };
   const answerTo = haltAnswers(register);

@@ -24,7 +24,8 @@ export interface ExchangeResult {
 
 export function exchangeContracts(changes: readonly ContractChange[], seed: string): ExchangeResult {
   const refused: string[] = [];
-  let [sent, accepted] = [0, 0];
+  let sent = 0;
+  let accepted = 0;
   if (changes.length === 0) return { messages: 0, refused };
   const gate = ruleGate([{ kind: 'message', name: '*', principal: '*', verdict: 'allow', reason: 'rehearsed' }]);
   const result = simulate({ seed, storm: FAULT_PERIOD_MS }, (simulation) => {
@@ -52,7 +53,8 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
         }
       return opened;
     };
-    const [before, after] = [changes.map((each) => each.before ?? each.after), changes.map((each) => each.after)];
+    const before = changes.map((each) => each.before ?? each.after);
+    const after = changes.map((each) => each.after);
     const hosts = [open('000000000001', before, after), open('000000000002', after, before)];
     return {
       // The simulator calls `calm` when the faults end, to restart crashed hosts. It then runs until `settled` is true.

@@ -41,7 +41,8 @@ export function policyVersion(home: string): string {
 
 /** Returns all entries, oldest first. Throws `StoreError` if the ledger fails verification. */
 export function readPolicyLedger(home: string): readonly PolicyEntry[] {
-  const [path, witness] = [policyStore(home), witnessPath(home)];
+  const path = policyStore(home);
+  const witness = witnessPath(home);
   if (!existsSync(path)) {
     if (readWitness(witness)?.logs.some(({ name }) => name === POLICY_LEDGER) !== true) return [];
     throw new StoreError('corrupt', `the policy ledger was countersigned, but ${path} is missing`);

@@ -120,7 +120,8 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
   const type = action.entity?.id;
   const message = messages.find(({ contract }) => contract.type === type);
   const handler = handlers.find(({ activity }) => `do ${activity}` === type);
-  const [from, to] = [principal.entity?.id, resource.entity?.id];
+  const from = principal.entity?.id;
+  const to = resource.entity?.id;
   if (message !== undefined && from !== undefined && !message.senders.includes(from))
     return [
       `${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`,

@@ -8,7 +8,9 @@ const CREDENTIALS_MAX = 16;
 const PENDING_MS = 40_000; // pending attempts expire, because a stream or a queued response may never close
 const BURST_SECONDS = 4;
 /** Indexes of a client's three rate limits: anonymous requests, authenticated requests and failed sign-ins. */
-const [ANONYMOUS, AUTHENTICATED, FAILURES] = [0, 1, 2];
+const ANONYMOUS = 0;
+const AUTHENTICATED = 1;
+const FAILURES = 2;
 
 export class Clients {
   readonly #byAddress = new Map<string, Client>();

@@ -61,7 +61,8 @@ export class LoginMerge {
 
   /** Records a completed merge. Call it once both files contain `merged`. `user` is the previous content of the user's file. */
   agree(merged: Entries, user: Entries): void {
-    const [mergedTokens, userTokens] = [refreshTokens(merged), refreshTokens(user)];
+    const mergedTokens = refreshTokens(merged);
+    const userTokens = refreshTokens(user);
     for (const token of refreshTokens(this.#agreed).filter((each) => !mergedTokens.includes(each))) {
       this.#replaced.add(token);
       if (userTokens.includes(token)) this.#redeemed.add(token);
@@ -80,7 +81,9 @@ export class LoginMerge {
   #choose(name: string, user: unknown, agent: unknown): unknown {
     const agreed = this.#agreed[name];
     const entryTokens = (value: unknown): string[] => refreshTokens({ [name]: value });
-    const [agreedTokens, userTokens, agentTokens] = [entryTokens(agreed), entryTokens(user), entryTokens(agent)];
+    const agreedTokens = entryTokens(agreed);
+    const userTokens = entryTokens(user);
+    const agentTokens = entryTokens(agent);
     if (userTokens.some((token) => this.#redeemed.has(token))) return agentTokens.length > 0 ? agent : agreed;
     if (isSame(agent, agreed) || agentTokens.some((token) => this.#replaced.has(token) && !userTokens.includes(token)))
       return user;

@@ -71,7 +71,8 @@ export class SqliteQuery implements Query {
 
   find(request: QueryRequest, done: (error: QueryError | null, answer: QueryAnswer | null) => void): void {
     setImmediate(() => {
-      let [error, answer]: [QueryError | null, QueryAnswer | null] = [null, null];
+      let error: QueryError | null = null;
+      let answer: QueryAnswer | null = null;
       try {
         if (this.#closed) throw new QueryError('failed', 'the index was closed');
         answer = this.#runQuery(request);

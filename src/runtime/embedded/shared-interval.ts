@@ -17,7 +17,8 @@ const groups = new WeakMap<object, Map<string, Group>>();
 export function sharedInterval(ms: number, run: () => void): () => void {
   const member = (): void => run();
   return joinGroup(`every ${ms}`, member, (members) => {
-    const [timer, clear] = [setInterval(() => members.forEach((each) => each()), ms).unref(), clearInterval];
+    const timer = setInterval(() => members.forEach((each) => each()), ms).unref();
+    const clear = clearInterval;
     return () => clear(timer);
   });
 }

@@ -28,7 +28,8 @@ export function pollSqliteFile(path: string, ms: number, poll: () => boolean): (
   const stopTimers = (): void => {
     if (timer !== null) clear(timer);
     stopQuietPolls?.();
-    [timer, stopQuietPolls] = [null, null];
+    timer = null;
+    stopQuietPolls = null;
   };
   const activate = (): void => {
     pollsLeft = ACTIVE_MS / ms;

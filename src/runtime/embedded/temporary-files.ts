@@ -35,7 +35,8 @@ export function draftBeside(target: string): Draft {
 /** Removes the temporary files that this user's dead processes left in a directory. */
 export function removeAbandonedFiles(directory: string): void {
   for (const entry of existsSync(directory) ? readdirSync(directory) : []) {
-    const [name, path] = [entry.replace(/^link-/, ''), join(directory, entry)];
+    const name = entry.replace(/^link-/, '');
+    const path = join(directory, entry);
     if (!isAbandoned(name)) continue;
     try {
       const status = lstatSync(path);

@@ -127,7 +127,8 @@ export class NatsRequests {
   #publish(subject: string, message: Uint8Array, reply?: string): void {
     if (this.#downSince !== null) return;
     const size = Math.min(FRAME_BYTES_MAX, this.#connection.info?.max_payload ?? FRAME_BYTES_MAX) - HEADER_BYTES;
-    const [nonce, count] = [randomInt(2 ** 32), Math.max(1, Math.ceil(message.length / size))];
+    const nonce = randomInt(2 ** 32);
+    const count = Math.max(1, Math.ceil(message.length / size));
     try {
       for (let index = 0; index < count; index++) {
         const part = message.subarray(index * size, (index + 1) * size);
@@ -145,7 +146,9 @@ export class NatsRequests {
   #assemble(key: string, data: Uint8Array): Uint8Array | null {
     if (data.length < HEADER_BYTES) return null;
     const header = new DataView(data.buffer, data.byteOffset, HEADER_BYTES);
-    const [nonce, index, count] = [header.getUint32(0), header.getUint32(4), header.getUint32(8)];
+    const nonce = header.getUint32(0);
+    const index = header.getUint32(4);
+    const count = header.getUint32(8);
     const part = data.subarray(HEADER_BYTES);
     if (count === 1) return part;
     if (index === 0) this.#partial.set(key, { nonce, since: performance.now(), frames: [], bytes: 0 });

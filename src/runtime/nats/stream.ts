@@ -13,7 +13,8 @@ const NOT_CLUSTERED = 10074;
 const NO_PEERS = 10005;
 const TOO_LARGE: ReadonlySet<number> = new Set([10023, 10047, 10122]);
 /** If the account requires a size limit, the first limit to try. It is halved until it fits, down to the minimum. */
-const [BYTES_FIRST, BYTES_MIN] = [256 * 2 ** 20, 2 ** 20];
+const BYTES_FIRST = 256 * 2 ** 20;
+const BYTES_MIN = 2 ** 20;
 
 /** Creates the stream unless it exists, in which case it keeps its settings. Returns the number of replicas. */
 export async function ensureStream(client: NatsClient, config: Partial<StreamConfig> & { name: string }): Promise<number> {

@@ -16,13 +16,16 @@ export class Connector {
   readonly #switched = new WeakSet<object>();
 
   constructor(pg: typeof Pg, servers: readonly ServerAddress[], config: () => Pg.ClientConfig) {
-    [this.#pg, this.#servers, this.#config] = [pg, servers, config];
+    this.#pg = pg;
+    this.#servers = servers;
+    this.#config = config;
     this.#choices = servers.map(() => 0);
   }
 
   /** Returns a client that is not connected yet. */
   client(server: number): Pg.Client {
-    const [{ urls }, choice] = [this.#servers[server]!, this.#choices[server]!];
+    const { urls } = this.#servers[server]!;
+    const choice = this.#choices[server]!;
     const client = new this.#pg.Client({ ...this.#config(), connectionString: urls[choice]! });
     const onError = (error: Error): void => {
       if (urls.length === 1 || !mayAcceptOtherTransport(error)) return;

@@ -20,7 +20,8 @@ const CONNECTIONS = 10;
 /** A request that takes this long is overdue, which may mean a failover or a dropped connection. */
 const OVERDUE_MS = 1000;
 const LIMIT_WAIT_MS = 300_000;
-const [RETRY_MS_FIRST, RETRY_MS_MAX] = [20, 1000];
+const RETRY_MS_FIRST = 20;
+const RETRY_MS_MAX = 1000;
 
 export interface DatabaseOptions {
   /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
@@ -78,7 +79,8 @@ export class Database implements Queryable {
       ...(tls === undefined ? {} : { ssl: tls() }),
     }));
     const primary = new Primary(servers, connector, (probe) => this.#severDropped(probe));
-    [this.#connector, this.#primary] = [connector, primary];
+    this.#connector = connector;
+    this.#primary = primary;
     // This must be a function rather than an arrow function, because the pool calls it with `new`.
     function Client(): Pg.Client {
       const client = connector.client(primary.current);
@@ -189,7 +191,8 @@ export class Database implements Queryable {
     for (let round = 1; ; round++) {
       const errors: StoreError[] = [];
       while (errors.length < this.#address.servers.length) {
-        const [tried, name] = [this.#primary.current, this.name];
+        const tried = this.#primary.current;
+        const name = this.name;
         try {
           return await this.#checkedWritable(await this.#connector.negotiate(() => this.#takeFromPool()));
         } catch (cause) {

@@ -34,7 +34,8 @@ export async function findDropped(probe: Pg.Client, sessions: Iterable<DatabaseS
   const { rows } = await probe.query<{ tag: string }>(WORKING, [waiting.map(({ session }) => session.tag)]);
   const dropped: DatabaseSession[] = [];
   for (const { session, request } of waiting) {
-    const [suspect, { bytesRead }] = [suspects.get(request), session.socket];
+    const suspect = suspects.get(request);
+    const { bytesRead } = session.socket;
     if (session.request !== request || rows.some(({ tag }) => tag === session.tag)) suspects.delete(request);
     else if (suspect?.bytesRead !== bytesRead) suspects.set(request, { since: performance.now(), bytesRead });
     else if (performance.now() - suspect.since >= SILENT_MS) dropped.push(session);

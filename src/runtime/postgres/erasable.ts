@@ -86,10 +86,8 @@ export async function postgresErasable(
  */
 async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedParts[number]): Promise<void> {
   const [incarnation, sequence, kind] = parts;
-  const [where, rowKey] = [
-    'host = $1 AND incarnation = $2 AND sequence = $3 AND class = $4',
-    [host.id, incarnation, sequence, kind],
-  ];
+  const where = 'host = $1 AND incarnation = $2 AND sequence = $3 AND class = $4';
+  const rowKey = [host.id, incarnation, sequence, kind];
   const select = `SELECT inputs, writes FROM skein.journal WHERE ${where} FOR UPDATE`;
   const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, rowKey);
   if (stored === undefined) return; // pruned meanwhile

@@ -77,13 +77,15 @@ async function collectBlock<Row>(
   measure: (row: Row) => [Place, number],
 ): Promise<Block<Row>> {
   const rows: Row[] = [];
-  let [last, bytes] = [span.after, 0];
+  let last = span.after;
+  let bytes = 0;
   for await (const row of all) {
     const [place, size] = measure(row);
     const isNewPosition = place[0] !== last[0] || place[1] !== last[1];
     if (isNewPosition && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) return { rows, last, isFull: true };
     rows.push(row);
-    [last, bytes] = [place, bytes + size];
+    last = place;
+    bytes = bytes + size;
   }
   return { rows, last: span.last, isFull: false };
 }
@@ -133,7 +135,9 @@ export async function indexHistory(database: Database, host: StoredHost, options
 async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
   const span = { ...WHOLE_LOG, after: await lastIndexedPlace(database, host.id, log) };
   const keys = new Set<string>();
-  let [firstAt, lastAt, windowBytes]: [number | null, number | null, number] = [null, null, 0];
+  let firstAt: number | null = null;
+  let lastAt: number | null = null;
+  let windowBytes: number = 0;
   const block = await inSnapshot(database, async (snapshot) => {
     if (log === LEDGER) {
       const entries = await ledgerBlock(snapshot, host, span, rowsMax);
@@ -145,7 +149,8 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
       if (row.class > 0 && row.sequence > 0) windowBytes += journalRowBytes(row);
       for (const input of parseInputs(row).inputs) {
         addInputKeys(input, keys);
-        [firstAt, lastAt] = [Math.min(firstAt ?? input.at, input.at), Math.max(lastAt ?? input.at, input.at)];
+        firstAt = Math.min(firstAt ?? input.at, input.at);
+        lastAt = Math.max(lastAt ?? input.at, input.at);
       }
     }
     return commits;

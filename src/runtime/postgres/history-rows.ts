@@ -10,7 +10,8 @@ import type { Database, Queryable } from './database.ts';
 import { expandRow } from './large-values.ts';
 
 const PAGE_BYTES = 2 * 2 ** 20;
-const [FIRST_ROWS, ROWS_MAX] = [16, 500];
+const FIRST_ROWS = 16;
+const ROWS_MAX = 500;
 
 /**
  * Precedes the body of a ledger entry that was encrypted after it was written. The entry's hash covers the plain body, whereas it

@@ -17,7 +17,8 @@ import type { Database, Queryable } from './database.ts';
 import { readLedgerHead, streamRows, type StoredHost } from './history-rows.ts';
 import { verifyBlobs, verifyLedger } from './ledger-verify.ts';
 
-const [BATCH_ROWS, BATCH_BYTES] = [2000, 4 * 2 ** 20];
+const BATCH_ROWS = 2000;
+const BATCH_BYTES = 4 * 2 ** 20;
 
 type Cell = number | string | Uint8Array | null;
 interface Table {
@@ -155,7 +156,8 @@ function fail(error: Error): never {
  * that of the stored rows, and must be 0. Returns the number of rows.
  */
 async function copyTable(transaction: Queryable, { id }: StoredHost, { name, columns, rows }: Table): Promise<number> {
-  const [names, types] = [Object.keys(columns).join(', '), Object.values(columns)];
+  const names = Object.keys(columns).join(', ');
+  const types = Object.values(columns);
   const insert = `INSERT INTO skein.${name} (host, ${names})
     SELECT $1, * FROM unnest(${types.map((type, i) => `$${i + 2}::${type}[]`).join(', ')})`;
   const batch: (readonly Cell[])[] = [];
@@ -167,7 +169,9 @@ async function copyTable(transaction: Queryable, { id }: StoredHost, { name, col
       ...cells.map((all, i) => (types[i] === 'bytea' ? byteaArray(all as Uint8Array[]) : all)),
     ]);
   };
-  let [count, bytes, difference] = [0, 0, 0n];
+  let count = 0;
+  let bytes = 0;
+  let difference = 0n;
   for (const row of rows) {
     difference += hashRow(row);
     count += 1;

@@ -196,7 +196,8 @@ export async function verifyBlobs(
   only: readonly string[] | null = null,
 ): Promise<BlobVerdict> {
   const findings: string[] = [];
-  let [blobs, unchecked] = [0, 0];
+  let blobs = 0;
+  let unchecked = 0;
   const decryptsTo = async (sha256: string): Promise<boolean> => {
     if (cipher === null || cipher === 'no-key') return false;
     const query = 'SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2';

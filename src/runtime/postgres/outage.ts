@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../core/ports/index.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
 
-const [FIRST_MS, LONGEST_MS] = [20, 500];
+const FIRST_MS = 20;
+const LONGEST_MS = 500;
 
 /** Retries `attempt` while the database is unavailable. Once `giveUp` is aborted, rejects with the last error instead. */
 export async function retryDuringOutage<T>(attempt: () => Promise<T>, giveUp: AbortSignal): Promise<T> {

@@ -99,7 +99,8 @@ export class Primary {
    */
   #adoptPrimary(server: number, timeline: number): void {
     if (timeline < this.#timeline) return;
-    [this.#current, this.#timeline] = [server, timeline];
+    this.#current = server;
+    this.#timeline = timeline;
     for (const [client, other] of this.#connections)
       if (other.timeline === null ? other.server !== server : other.timeline < timeline) sever(client);
   }

@@ -23,7 +23,8 @@ export async function collapseLedger(
   { pruned }: PruneRecord,
   signal?: AbortSignal,
 ): Promise<void> {
-  const [ranges, end] = [new Ranges(pruned), pruned.at(-1)?.[1] ?? 0];
+  const ranges = new Ranges(pruned);
+  const end = pruned.at(-1)?.[1] ?? 0;
   const collapsePage = async (transaction: Queryable, from: number): Promise<number | null> => {
     await lockHashes(transaction, host);
     const kept = await readKeptSizes(transaction, host);

@@ -55,7 +55,8 @@ export class DatabaseSession {
   #isListening = false;
 
   constructor(client: Pg.PoolClient, { schema, idleTransactionMs }: StoreAddress) {
-    [this.client, this.#schema] = [client, schema];
+    this.client = client;
+    this.#schema = schema;
     this.begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = ${idleTransactionMs ?? IDLE_TRANSACTION_MS}`;
   }
 

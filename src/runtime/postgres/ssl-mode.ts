@@ -20,7 +20,8 @@ export function tlsAttempts(
   parameters: URLSearchParams,
   { hasOwnTls, isSocket }: { readonly hasOwnTls: boolean; readonly isSocket: boolean },
 ): readonly Changes[] {
-  const [urlMode, root] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
+  const urlMode = parameters.get('sslmode');
+  const root = parameters.get('sslrootcert');
   const otherTlsParameter = [...parameters.keys()].find(
     (name) => name.startsWith('ssl') && (name !== 'sslmode' || urlMode === 'disable'),
   );

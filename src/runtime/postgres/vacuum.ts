@@ -21,7 +21,8 @@ export async function vacuumRecords(database: Queryable, changes: number): Promi
   state.changes += changes;
   const start = performance.now();
   if (state.changes < CHANGES_MIN || start < state.notBefore) return;
-  [state.changes, state.notBefore] = [0, Infinity];
+  state.changes = 0;
+  state.notBefore = Infinity;
   try {
     // Truncating the table would take a lock that blocks commits.
     if ((await database.query(MAY_VACUUM)).length > 0) await database.query('VACUUM (SKIP_LOCKED, TRUNCATE false) skein.record');

@@ -69,7 +69,8 @@ export class RedisRows {
   readonly #keys: readonly string[];
 
   constructor(server: RedisServer, prefix: string) {
-    [this.name, this.#server] = [server.name, server];
+    this.name = server.name;
+    this.#server = server;
     this.#keys = ['head', 'rows', 'versions', 'claims'].map((key) => `${prefix}:${key}`);
   }
 

@@ -101,7 +101,8 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     };
   return {
     seal(envelopes, from, to) {
-      const [peer, other] = [getPeer(from), getPeer(to)];
+      const peer = getPeer(from);
+      const other = getPeer(to);
       let header: FrameHeader;
       let tag: Seal;
       if (peer.host !== null && other.host !== null && peer !== other) {

@@ -161,7 +161,8 @@ export class SimNetwork {
    * the link. Signals can be dropped or delayed like messages. They are ordered among themselves, but not relative to messages.
    */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
-    const [sender, receiver] = [this.#endpoint(from), this.#endpoint(to)];
+    const sender = this.#endpoint(from);
+    const receiver = this.#endpoint(to);
     const at = this.#arrivalTime(sender.index, receiver.index, 0, 0, this.#faults());
     if (at >= 0) this.#timeline.post(at, run, argument);
   }

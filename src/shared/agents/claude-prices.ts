@@ -49,11 +49,9 @@ export function modelPrices(prices: UserPrices): Prices[number][] {
  */
 export function estimateClaudeCost(model: string, usage: Fields, outputMin: number, prices: Prices = []): number {
   const count = (value: unknown): number => sum(value) ?? 0;
-  const [input, written, read] = [
-    count(usage.input_tokens),
-    count(usage.cache_creation_input_tokens),
-    count(usage.cache_read_input_tokens),
-  ];
+  const input = count(usage.input_tokens);
+  const written = count(usage.cache_creation_input_tokens);
+  const read = count(usage.cache_read_input_tokens);
   const price = prices.find((row) => model.includes(row.model)) ?? listPrice(model, input + written + read);
   const writtenForHour = count(object(usage.cache_creation)?.ephemeral_1h_input_tokens);
   const total =

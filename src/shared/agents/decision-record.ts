@@ -5,7 +5,8 @@
 import type { work } from '../../core/contracts/index.ts';
 import { object } from './json-fields.ts';
 
-const [OPEN, CLOSE] = ['<decisions>', '</decisions>'];
+const OPEN = '<decisions>';
+const CLOSE = '</decisions>';
 const DECISIONS_MAX = 6;
 const TEXT_CHARS_MAX = 240;
 const CUT = ' [cut]';

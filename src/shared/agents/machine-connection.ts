@@ -100,7 +100,8 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
 
   /** Delivers the next message if it is complete. Returns the number of bytes consumed, or 0 if more are needed. */
   #readMessage(all: Buffer): number {
-    const [head, body] = [all.readUInt32BE(0), all.readUInt32BE(4)];
+    const head = all.readUInt32BE(0);
+    const body = all.readUInt32BE(4);
     if (head > HEAD_BYTES_MAX || body > BODY_BYTES_MAX) {
       this.#fail(`it sent an oversized message of ${head + body} bytes`);
       return 0;

@@ -56,7 +56,8 @@ const UNREACHABLE =
 
 export function classifyProviderError(error: AgentError, now: number = Date.now()): work.ProviderRefusal | null {
   if (error.isOwn === true) return null;
-  const [statedWaitMs, statedReset] = [parseRequestedWaitMs(error.message), parseResetTime(error.message, now)];
+  const statedWaitMs = parseRequestedWaitMs(error.message);
+  const statedReset = parseResetTime(error.message, now);
   const retryAfterMs = error.retryAfterMs ?? statedWaitMs;
   const kind = refusalKind(error, retryAfterMs, statedReset !== null || (statedWaitMs ?? 0) > SHORT_WAIT_MS_MAX);
   if (kind === null) return null;

@@ -178,7 +178,9 @@ function parse(atoms: readonly Atom[]): Command[] {
       i += 1;
       word.push({ ...atom, text: '_', quote });
       outer.push({ command, word, quote });
-      [command, word, quote] = [beginCommand(false), null, ''];
+      command = beginCommand(false);
+      word = null;
+      quote = '';
     } else if (quote === '' && (text === "'" || text === '"')) quote = text;
     else if (text === quote) quote = '';
     else word.push({ ...atom, quote });

@@ -123,7 +123,8 @@ function toLearnRequest(fact: unknown, known: readonly KnownFact[], now: number)
   const text = isPlan && !PLAN.test(stated) ? `${label}: ${stated}` : stated;
   if (text.length > memory.TEXT_CHARS_MAX)
     return `its text has ${text.length} characters, and the limit is ${memory.TEXT_CHARS_MAX}`;
-  const [subject, object] = [asText(fields['subject']).toLowerCase(), asText(fields['value'])];
+  const subject = asText(fields['subject']).toLowerCase();
+  const object = asText(fields['value']);
   const hasValue = !isPlan && subject !== '' && object !== '';
   // A subject or value that is too long is left out. The text still states the fact.
   const fits = hasValue && Math.max(subject.length, object.length) <= VALUE_CHARS_MAX;

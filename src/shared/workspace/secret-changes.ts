@@ -160,7 +160,8 @@ async function addedSecrets(
       else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
         const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : readBasePlaintext(path, stored));
-        const [inStored, inPlain] = [masker.find(stored), masker.find(plain)];
+        const inStored = masker.find(stored);
+        const inPlain = masker.find(plain);
         if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
         found.push([...masker.find(Buffer.from(path)), ...(inPlain.length > inStored.length ? inPlain : inStored)]);
       }

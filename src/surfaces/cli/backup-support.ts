@@ -24,7 +24,8 @@ export function stepProgress(surface: Surface, verb: string): Steps {
     onStep(what, done, of) {
       const now = surface.now();
       if (now - last < (stderr.isTTY ? TERMINAL_INTERVAL_MS : JSON_INTERVAL_MS)) return;
-      [last, isShown] = [now, true];
+      last = now;
+      isShown = true;
       const line = stderr.isTTY
         ? `\r\u001b[K${style.paint('dim', clip(style, `${verb}  ${done} of ${of}  ${clean(what)}`, style.width - 1))}`
         : `${JSON.stringify({ schema: 'skein.step.v1', verb, what, done, of })}\n`;

@@ -23,7 +23,8 @@ export async function exposedFleet(command: string, flags: Parsed, surface: Surf
     const stray = ['home', 'store', 'nats'].find((name) => flags.text(name) !== null);
     return stray === undefined ? { ok: true, value: null } : usage(`--${stray} requires --fleet`, `skein help ${command}`);
   }
-  const [home, given] = [resolveHome(flags, surface, { create: true }), readClusterAddress(flags, surface)];
+  const home = resolveHome(flags, surface, { create: true });
+  const given = readClusterAddress(flags, surface);
   if (!home.ok) return home;
   if (!given.ok) return given;
   const address = given.value;

@@ -37,7 +37,8 @@ export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint
   );
   app.get('/live', async (http) => {
     await admit(http, 'viewer');
-    const [run, signal] = [http.req.query('run') ?? '', lifetime(http)];
+    const run = http.req.query('run') ?? '';
+    const signal = lifetime(http);
     async function* lines(): AsyncGenerator<string> {
       for (; ; await sleep(POLL_MS, null, { signal })) yield await readLine(run);
     }

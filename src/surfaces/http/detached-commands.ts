@@ -45,7 +45,8 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
     return state;
   });
   if (server.pending >= PENDING_MAX) throw new ApiError(503, 'overloaded', `${PENDING_MAX} runs are being started already`);
-  const [stdout, stderr] = [anonymousFile(), anonymousFile()];
+  const stdout = anonymousFile();
+  const stderr = anonymousFile();
   server.pending += 1;
   try {
     const child = spawn(process.execPath, cliArguments(args), {

@@ -49,7 +49,8 @@ export function toResponseStream(
       clearTimeout(timer);
     }
     const result = arrivedChunk;
-    [arrivedChunk, isPulling] = [null, result === null];
+    arrivedChunk = null;
+    isPulling = result === null;
     if (isCancelled) return;
     if (result?.done === true) controller.close();
     else controller.enqueue(Buffer.from(result?.value ?? heartbeat));

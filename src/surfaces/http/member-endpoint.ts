@@ -17,12 +17,16 @@ import { withoutBasePath } from './access/transport.ts';
 import { API_PREFIX } from './route.ts';
 
 const PATH = `${API_PREFIX}/members/connect`;
-const [ADMISSION_MS, ADMISSION_BYTES_MAX] = [10_000, 16_384];
-const [WAITING_MAX, CONNECTIONS_MAX] = [1_024, 20_000];
+const ADMISSION_MS = 10_000;
+const ADMISSION_BYTES_MAX = 16_384;
+const WAITING_MAX = 1_024;
+const CONNECTIONS_MAX = 20_000;
 /** The incomplete messages of all clients together. Above it, only small messages are taken. */
 const INCOMING_BYTES_MAX = 16 * LINE_BYTES_MAX;
 /** A client may exceed the smaller limit only briefly, as when it is sent a large payload. */
-const [UNREAD_BYTES, UNREAD_MS, UNREAD_BYTES_MAX] = [2 ** 20, 5_000, 2 * LINE_BYTES_MAX];
+const UNREAD_BYTES = 2 ** 20;
+const UNREAD_MS = 5_000;
+const UNREAD_BYTES_MAX = 2 * LINE_BYTES_MAX;
 /** How long a client has to read the error with which its connection ends. */
 const LINGER_MS = 2_000;
 const NEWLINE = 10;

@@ -8,10 +8,8 @@ import type { Mount } from './app.ts';
  */
 export function monitoringMount(isLocal: boolean): Mount {
   return ({ app, context, admit }) => {
-    const [metrics, readiness] = [
-      oneAtATime(() => scrapeMetrics(context.deployments)),
-      oneAtATime(() => readReadiness(context.deployments)),
-    ];
+    const metrics = oneAtATime(() => scrapeMetrics(context.deployments));
+    const readiness = oneAtATime(() => readReadiness(context.deployments));
     app.get('/healthz', (http) => http.json({ status: 'alive' }));
     app.get('/readyz', async (http) => {
       const { status, reasons } = await readiness();

@@ -57,7 +57,9 @@ export class PageCollector<T> {
   #first: { readonly item: T; readonly key: Key }[] = [];
 
   constructor({ cursor, limit = PAGE_SIZE }: PageQuery, sortKey: (item: T) => Key) {
-    [this.#after, this.#limit, this.#sortKey] = [decodeCursor(cursor, SortKey), limit, sortKey];
+    this.#after = decodeCursor(cursor, SortKey);
+    this.#limit = limit;
+    this.#sortKey = sortKey;
   }
 
   add(item: T): void {

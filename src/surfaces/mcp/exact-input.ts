@@ -27,7 +27,10 @@ export function exactToolCalls(reply: (line: string) => void): Transform {
       lines[0] = rest + lines[0]!;
       rest = lines.pop()!;
       let passed = lines.map(check).join('');
-      if (rest.length > LINE_CHARS_MAX) [passed, rest] = [passed + rest, ''];
+      if (rest.length > LINE_CHARS_MAX) {
+        passed = passed + rest;
+        rest = '';
+      }
       done(null, passed === '' ? undefined : passed);
     },
   });

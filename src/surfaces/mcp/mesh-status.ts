@@ -15,7 +15,9 @@ export type MeshStatus =
   | { readonly fleet: string; readonly members: readonly MeshMember[] };
 
 export async function meshStatus(location: Location, targetName: string): Promise<MeshStatus> {
-  const [place, target, { cluster = {} }] = [findProjectRoot(location.cwd), normalizeMeshTarget(targetName) ?? 'mesh', location];
+  const place = findProjectRoot(location.cwd);
+  const target = normalizeMeshTarget(targetName) ?? 'mesh';
+  const { cluster = {} } = location;
   const home = unwrap(locateHome({ ...location, create: true }));
   const isFleetMesh = !meshIsLive(place) && (cluster.store !== undefined || (await hasRunningFleet(home)));
   if (!isFleetMesh) return { numbered: unwrap(await callMesh(place, { verb: 'status', target })) };

@@ -180,7 +180,9 @@ function renderMap(moment: Moment, isNow: boolean): Markup {
  * `dots` is a sample of a class's agents. Each was instructed `toldMs` before T, and was ready `readyMs` before T.
  */
 function dispatchChart(featured: OperationPicture): Markup {
-  const [width, height, right] = [620, 250, 560];
+  const width = 620;
+  const height = 250;
+  const right = 560;
   const classes = featured.classes.filter(({ agentClass }) => agentClass < 5);
   const longestLeadMs = Math.max(
     50,
@@ -217,7 +219,10 @@ function dispatchChart(featured: OperationPicture): Markup {
  * bins.
  */
 function arrivalChart(featured: OperationPicture, invited: number, load: number): Markup {
-  const [width, height, base, left] = [620, 250, 218, 40];
+  const width = 620;
+  const height = 250;
+  const base = 218;
+  const left = 40;
   const { fromMs, toMs, stepMs } = MESH_ARRIVAL;
   const last = Math.max(10, ...featured.arrival.flatMap((number, bin) => (number > 0 ? [fromMs + (bin + 1) * stepMs] : [])));
   const until = Math.min(toMs + stepMs, Math.ceil(last / 5) * 5);
@@ -249,7 +254,8 @@ function arrivalChart(featured: OperationPicture, invited: number, load: number)
 function calibrationChart(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);
   if (known.length === 0) return markup`<p class="none">No predictions yet.</p>`;
-  const [size, left] = [250, 44];
+  const size = 250;
+  const left = 44;
   // A logarithmic scale, because the values near 100 % matter most.
   const scale = (share: number): number => Math.min(1, Math.max(0, Math.log10(1 - Math.min(share, 0.9995)) / Math.log10(0.0005)));
   const x = (share: number): number => Math.round(10 * (left + scale(share) * 520)) / 10;

@@ -58,7 +58,8 @@ export class Calls {
         () => child.kill('SIGTERM'),
       );
     this.#open.add(child);
-    let [out, partialLine] = ['', ''];
+    let out = '';
+    let partialLine = '';
     let resolveRun: (run: string) => void = () => {};
     const run = new Promise<string>((resolve) => (resolveRun = resolve));
     child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));

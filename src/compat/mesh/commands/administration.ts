@@ -57,11 +57,13 @@ export class AdminCommands {
     if (plan) return { ok: true, says: [{ text: planText }], data: { target, lost, reload, breakers } };
     const began = performance.now();
     const done = (await this.#mesh.operate({ action: 'heal', target })) as Awaited<ReturnType<LiveMesh['ills']>>;
-    let [stillOffline, loading] = [lost, done.reload];
+    let stillOffline = lost;
+    let loading = done.reload;
     while (performance.now() - began < RECOVERY_WAIT_MS_MAX) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       const ills = await this.#mesh.ills(target);
-      [stillOffline, loading] = [Math.max(ills.restart, countLost(this.#mesh, agents)), ills.reload];
+      stillOffline = Math.max(ills.restart, countLost(this.#mesh, agents));
+      loading = ills.reload;
       if (stillOffline + loading === 0) break;
       // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));

@@ -46,11 +46,9 @@ export class JobCommands {
 
   async list(): Promise<MeshCommandReply> {
     // The first argument of `jobs` selects open jobs only, and the second is a limit.
-    const [open, recent, people] = [
-      await this.#mesh.jobs(true, 100),
-      await this.#mesh.jobs(false, 20),
-      await this.#mesh.people(),
-    ];
+    const open = await this.#mesh.jobs(true, 100);
+    const recent = await this.#mesh.jobs(false, 20);
+    const people = await this.#mesh.people();
     const ended = recent.filter(({ ended_at: endedAt }) => endedAt !== null);
     const now = Date.now();
     const says: Line[] = [...jobLines([...open, ...ended], now), ...peopleLines(people, now)];

@@ -164,7 +164,9 @@ export class StatusCommands {
 
   /** The data for `skein top`. `inHand` is the work in progress. */
   async top(): Promise<MeshCommandReply> {
-    const [figures, inHand, status] = [await this.#mesh.figures(), await this.#mesh.inHand(10), await this.#mesh.status()];
+    const figures = await this.#mesh.figures();
+    const inHand = await this.#mesh.inHand(10);
+    const status = await this.#mesh.status();
     // In the timings of an operation, `offUs` has percentiles of the commits' offsets from the target time, in microseconds.
     const shown = this.#lastOperation();
     const last =
@@ -216,7 +218,9 @@ export class StatusCommands {
 
   /** The data for the web console. `moment` is a snapshot of all agents. */
   async live(): Promise<MeshLive> {
-    const [status, incidents, asked] = [await this.#mesh.status(), await this.#mesh.incidents(10), await this.#openQuestions()];
+    const status = await this.#mesh.status();
+    const incidents = await this.#mesh.incidents(10);
+    const asked = await this.#openQuestions();
     const { startedAt, synthetic } = this.#mesh;
     return {
       at: Date.now(),
@@ -323,18 +327,19 @@ export class StatusCommands {
    * Returns the checklist line for the sector whose impedance grew most in the last day, or since start-up if that is shorter.
    */
   async #drift(): Promise<Line> {
-    let [worst, worstRatio] = ['', 1];
+    let worst = '';
+    let worstRatio = 1;
     for (const sector of this.#mesh.sectors.keys()) {
       // oxlint-disable-next-line no-await-in-loop -- an in-process query
       const samples = (await this.#mesh.history(sector, DAY_MINUTES)) ?? [];
-      const [first, last] = [samples[0], samples.at(-1)];
+      const first = samples[0];
+      const last = samples.at(-1);
       if (first === undefined || last === undefined || last.impedanceMs - first.impedanceMs < SLOW_MS) continue;
       const ratio = last.impedanceMs / Math.max(1, first.impedanceMs);
-      if (ratio > worstRatio)
-        [worst, worstRatio] = [
-          `sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`,
-          ratio,
-        ];
+      if (ratio > worstRatio) {
+        worst = `sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`;
+        worstRatio = ratio;
+      }
     }
     const upMs = Date.now() - this.#mesh.startedAt;
     const since = upMs < DAY_MS ? `since start-up ${formatDuration(upMs)} ago` : 'in 24 h';

@@ -68,7 +68,8 @@ export class AccuracyCounts {
    * probability of being ready, in thousandths.
    */
   recordPrediction(seen: number, tau: number, wasReady: boolean): void {
-    const [cold, round] = [this.#byObservationCount[seen], this.#round];
+    const cold = this.#byObservationCount[seen];
+    const round = this.#round;
     if (cold !== undefined) add(cold, wasReady);
     if (seen < SETTLED_AFTER) return; // skip a new agent, whose misses do not indicate a change in latency
     add(round, wasReady);

@@ -168,7 +168,10 @@ export class AgentActor implements Actor {
         return this.#recount(data as mesh.Recount, source, now, out);
       case mesh.BeatState.type: {
         const beat = this.#beats[(data as mesh.Beat).coordinator];
-        if (beat !== undefined) [beat.at, beat.heard] = [(data as mesh.Beat).at, now];
+        if (beat !== undefined) {
+          beat.at = (data as mesh.Beat).at;
+          beat.heard = now;
+        }
         return;
       }
       case mesh.RestoreIntent.type:
@@ -286,7 +289,8 @@ export class AgentActor implements Actor {
     }
     if (action === 'SLIDE') {
       if (epoch <= running.epoch) return;
-      [running.epoch, running.target] = [epoch, target];
+      running.epoch = epoch;
+      running.target = target;
     } else
       for (const [i, agent] of agents.entries()) {
         const participant = running.seats.get(owners[i]! * 1_048_576 + agent);
@@ -302,7 +306,9 @@ export class AgentActor implements Actor {
   #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
     const running = this.#operations.get(operation);
     if (running !== undefined && !running.hasCommitted) return;
-    const [asked, emptySlots, asker] = [new Set(owners), new Set(owners), hostPart(source)];
+    const asked = new Set(owners);
+    const emptySlots = new Set(owners);
+    const asker = hostPart(source);
     for (const participant of running === undefined ? [] : [...running.seats.values(), ...running.echoes.values()]) {
       if (!participant.isDown) emptySlots.delete(participant.owner);
       if (
@@ -395,7 +401,8 @@ export class AgentActor implements Actor {
   }
 
   #restore({ id, agents, context, reload = false }: mesh.Restore, source: string, now: Millis, out: Effects): void {
-    const [restored, failed]: [number[], number[]] = [[], []];
+    const restored: number[] = [];
+    const failed: number[] = [];
     for (const agent of agents) {
       const isRunning = (!reload && this.#model.isAlive(agent, now)) || this.#model.restore(agent, context, now);
       (isRunning ? restored : failed).push(agent);

@@ -65,7 +65,8 @@ export class AgentRecovery {
     out.timer('look', now + BEAT_MS);
     const { anomalies, unstable, spikes, gone } = this.#progress;
     this.#progress = emptyScan();
-    [this.anomalies, this.unstable] = [anomalies, unstable];
+    this.anomalies = anomalies;
+    this.unstable = unstable;
     this.#reportSpikes(spikes, now, out);
     this.#reportBreakers(now, out);
     for (const [sector, agents] of gone)
@@ -83,7 +84,8 @@ export class AgentRecovery {
     if (cascade !== null) {
       this.#region.breakers.trip('sector', cascade.sector, now);
       const done = `sector isolated: failures per 5 s rose (${cascade.failures.join(', ')})`;
-      const [where, agents] = [`sector/${cascade.sector}`, cascade.failures.at(-1)!];
+      const where = `sector/${cascade.sector}`;
+      const agents = cascade.failures.at(-1)!;
       this.#region.reportIncident({ failure: 'CASCADE_FAILURE', where, agents, done, isolates: true }, now, out);
     }
     if (recovery.open > 0 || this.#region.outages.open.length > 0) this.#hosts.checkOutages(now, out);

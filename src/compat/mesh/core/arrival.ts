@@ -134,7 +134,8 @@ export function feasibleMs(sketch: QuantileSketch, share: number): number | null
 
 /** Returns the share of the agents that are ready within `leadMs`. This is the inverse of `feasibleMs`. */
 export function feasibleShare(sketch: QuantileSketch, leadMs: number): number {
-  let [low, high] = [0, 1_000_000];
+  let low = 0;
+  let high = 1_000_000;
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
     if (sketch.quantile(middle)! <= leadMs) low = middle;

@@ -64,8 +64,12 @@ export class Availability {
   }
 
   get total(): { readonly upMs: number; readonly fullMs: number } {
-    let [upMs, fullMs] = [0, 0];
-    for (const day of this.#days.values()) [upMs, fullMs] = [upMs + day.up_ms, fullMs + day.full_ms];
+    let upMs = 0;
+    let fullMs = 0;
+    for (const day of this.#days.values()) {
+      upMs = upMs + day.up_ms;
+      fullMs = fullMs + day.full_ms;
+    }
     return { upMs, fullMs };
   }
 
@@ -84,7 +88,8 @@ export class Availability {
     day.up_ms += now - before;
     if (isFull) day.full_ms += now - before;
     if (isFull === this.#wasFull && now - this.#storedAt < STORE_EVERY_MS) return;
-    [this.#storedAt, this.#wasFull] = [now, isFull];
+    this.#storedAt = now;
+    this.#wasFull = isFull;
     out.put('day', String(number), { ...day });
     for (const old of this.#days.keys())
       if (old <= number - DAYS_KEPT) {

@@ -302,7 +302,8 @@ export class Conductor {
     if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs)
       this.#broadcastDecision(current, 'SLIDE', now, out);
     const committed = isOld ? 0 : tally.committed;
-    const [readyAt, heardAt] = [tally.ready_at - offset, tally.heard_at - offset];
+    const readyAt = tally.ready_at - offset;
+    const heardAt = tally.heard_at - offset;
     current.tallies.set(key, { ...tally, committed, ready_at: readyAt, heard_at: heardAt });
     if (run.begin.timing !== undefined) return this.#advanceTimed(run, current, now, out);
     const sum = sumTallies(current);
@@ -1021,7 +1022,10 @@ function hasTally({ tallies }: PhaseState, region: number): boolean {
  */
 function sumTallies({ tallies }: PhaseState): TallySum {
   const sum = { invited: 0, ready: 0, conflict: 0, transit: 0, late: 0, abstained: 0, committed: 0, extra: 0 };
-  let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
+  let readyAt = 0;
+  let heardAt = 0;
+  let unheard = 0;
+  let outside = 0;
   const whys = new Set<string>();
   const answers: mesh.Tally['answers'] & {} = [];
   /** By region: the totals of the substitutes, the other coordinators that took over its clusters. */

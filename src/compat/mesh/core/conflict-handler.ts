@@ -188,7 +188,8 @@ export class ConflictHandler {
       majorityByCluster.set(cluster, majority);
       if (this.#region.registry.context[agent] === majority.value || this.#openContextConflicts(agent).length > 0) continue;
       if (majority.count * 2 <= majority.of) continue; // no majority
-      const [expected, received] = [String(majority.value), String(this.#region.registry.context[agent])];
+      const expected = String(majority.value);
+      const received = String(this.#region.registry.context[agent]);
       this.#record(
         { agent, type: 'HASH_MISMATCH', extent: 1, expected, received, context: this.#region.registry.context[agent]! },
         '',

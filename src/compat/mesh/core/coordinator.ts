@@ -299,7 +299,8 @@ export class Coordinator implements DispatchContext {
     const peers = { classOf, clusterOf, context: this.registry.context };
     for (const { agent, times, said, peersSaid } of this.#suspicions.checkAnswers(question, answers, peers, now)) {
       this.#region.quarantine(agent, 'contradicts its peers', now, out);
-      const [own, theirs] = [said.slice(0, SHOWN_CHARS), peersSaid.slice(0, SHOWN_CHARS)];
+      const own = said.slice(0, SHOWN_CHARS);
+      const theirs = peersSaid.slice(0, SHOWN_CHARS);
       const done = `quarantined after ${times} contradictions; last answer "${own}", peers said "${theirs}"`;
       this.#region.reportIncident({ failure: 'BYZANTINE_BEHAVIOR', where: `agent/${agent}`, agents: 1, done }, now, out);
     }

@@ -395,7 +395,10 @@ export class Dispatch {
    */
   #recount(now: number, out: Effects): void {
     // Assumed until a missing slot is found.
-    if (this.#nextRecountSlice === 0) [this.#hasAllReports, this.#recountedAt] = [true, now];
+    if (this.#nextRecountSlice === 0) {
+      this.#hasAllReports = true;
+      this.#recountedAt = now;
+    }
     const hasMissingCommits = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
     const at = this.#slices.findIndex((slice, i) => i >= this.#nextRecountSlice && hasMissingCommits(slice));
     this.#nextRecountSlice = at + 1;
@@ -424,7 +427,10 @@ export class Dispatch {
     if (this.#outcomes !== null && action !== 'SLIDE') this.#decide(action, action === 'COMMIT' ? target : now);
     else {
       if (action === 'ABORT') this.#isAborted = true;
-      else [this.#target, this.#epoch] = [target, epoch];
+      else {
+        this.#target = target;
+        this.#epoch = epoch;
+      }
       for (const { operation } of this.#slices)
         if (action === 'ABORT') operation.abort();
         else operation.slide(target, epoch);
@@ -433,7 +439,9 @@ export class Dispatch {
   }
 
   #decide(decision: 'COMMIT' | 'ABORT', at: number): void {
-    [this.#decision, this.#target, this.#dirty] = [decision, at, true];
+    this.#decision = decision;
+    this.#target = at;
+    this.#dirty = true;
     if (decision === 'ABORT') this.#unplannedSectors.splice(0);
     for (const { operation } of this.#slices) operation.target = at;
   }
@@ -482,7 +490,8 @@ export class Dispatch {
       // Timings are recorded only for the owner's first reply.
       if (agent === operation.plan.invited[slot] && slice.total[slot] === 0) {
         const forward = data.forward_us[i]! / 1_000;
-        const [wait, service] = [data.wait_us[i]! / 1_000, data.service_us[i]! / 1_000];
+        const wait = data.wait_us[i]! / 1_000;
+        const service = data.service_us[i]! / 1_000;
         const sentAt = operation.plan.now + operation.plan.sendInMs[slot]!;
         slice.forward[slot] = boundMs <= forward / 4 ? forward : NaN;
         slice.wait[slot] = wait;
@@ -554,7 +563,8 @@ export class Dispatch {
     const { registry } = estimator;
     const { topology } = places;
     const named = this.#namedAgents();
-    const [classes, wanted] = [this.#classMask(), new Set(sectors)];
+    const classes = this.#classMask();
+    const wanted = new Set(sectors);
     const isTargeted = (agent: number): boolean => {
       const sector = topology.sectorOf[topology.clusterOf[agent]!]!;
       if (places.regionOf(sector) !== this.#region || (sectors !== undefined && !wanted.has(sector))) return false;
@@ -823,7 +833,9 @@ export class Dispatch {
   #prepare(host: number, agents: readonly number[], owners: readonly number[] | null, now: number, out: Effects): void {
     const { operation, verb, payload, weight, tokens, window_ms: windowMs, priority, timing } = this.order;
     for (const agent of agents) this.#outcomes?.pending.add(agent);
-    const [epoch, target, sent] = [this.#epoch, this.#toHostTime(host, this.#target, now), this.#toHostTime(host, now, now)];
+    const epoch = this.#epoch;
+    const target = this.#toHostTime(host, this.#target, now);
+    const sent = this.#toHostTime(host, now, now);
     const audience = this.#context.places.layout.hosts[host]!;
     // With a `timing`, all messages to a host use the same priority, so that a decision cannot overtake its prepare.
     const level = timing === undefined ? (Math.max(2, priority) as 2 | 3) : 2;
@@ -852,7 +864,8 @@ export class Dispatch {
 
   /** Cancels agents whose slot another agent fills. `stands_for` has the owner of each one's slot. */
   #standDown(losers: { readonly agents: readonly number[]; readonly stands_for: readonly number[] }, out: Effects): void {
-    const [agents, owners] = [this.#emptyListPerHost(), this.#emptyListPerHost()];
+    const agents = this.#emptyListPerHost();
+    const owners = this.#emptyListPerHost();
     for (const [i, agent] of losers.agents.entries()) owners[this.#addToHost(agents, agent)]!.push(losers.stands_for[i]!);
     const { operation } = this.order;
     for (const [host, each] of agents.entries()) {
@@ -1015,10 +1028,12 @@ export class Dispatch {
     const { registry } = estimator;
     const { classOf } = places.topology;
     const { plan } = operation;
-    let [done, failed] = [0, 0];
+    let done = 0;
+    let failed = 0;
     const residuals: number[] = [];
     const host = places.hostOf(cluster);
-    const [hasEnded, isBusy] = [this.#context.endedSince(host, plan.now), this.#context.isBusy(host, now)];
+    const hasEnded = this.#context.endedSince(host, plan.now);
+    const isBusy = this.#context.isBusy(host, now);
     for (let slot = from; slot < next; slot++) {
       const agent = plan.invited[slot]!;
       if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down, so it was not instructed
@@ -1071,8 +1086,14 @@ export class Dispatch {
         accuracy.recordPrecision(Math.abs(total[slot]! - expected) <= NEAR_MS);
       }
       // On a module's first real work, discard the service time that was estimated from calls that did none.
-      if (this.#isModule && registry.serviceMs[observation.agent]! <= UNMEASURED_MS && observation.serviceMs > 10 * UNMEASURED_MS)
-        [registry.serviceMs[observation.agent], registry.observations[observation.agent]] = [observation.serviceMs, 0];
+      if (
+        this.#isModule &&
+        registry.serviceMs[observation.agent]! <= UNMEASURED_MS &&
+        observation.serviceMs > 10 * UNMEASURED_MS
+      ) {
+        registry.serviceMs[observation.agent] = observation.serviceMs;
+        registry.observations[observation.agent] = 0;
+      }
       if (shift === 'steady') estimator.observe(observation);
     }
   }

@@ -159,7 +159,8 @@ export class Estimator {
    */
   refresh(now: number, tau: number, agents: Uint32Array = Uint32Array.from({ length: this.registry.size }, (_, i) => i)): void {
     const leads = new Float32Array(agents.length);
-    const [units, each] = [CLASSES.map(() => 0), CLASSES.map(() => tau)];
+    const units = CLASSES.map(() => 0);
+    const each = CLASSES.map(() => tau);
     this.leadsInto(leads, agents, now, units, each);
     for (let i = 0; i < agents.length; i++) this.registry.setImpedance(agents[i]!, leads[i]!);
   }
@@ -170,7 +171,8 @@ export class Estimator {
     const at = agentClass * TAUS.length;
     let above = 1;
     while (above < TAUS.length - 1 && TAUS[above]! < tau) above += 1;
-    const [low, high] = [TAUS[above - 1]!, TAUS[above]!];
+    const low = TAUS[above - 1]!;
+    const high = TAUS[above]!;
     // Interpolate over log(1 - tau), in which the tail is roughly linear.
     const share = (naturalLog(1 - low) - naturalLog(1 - tau)) / (naturalLog(1 - low) - naturalLog(1 - high));
     return naturalExp(this.#logRatio[at + above - 1]! * (1 - share) + this.#logRatio[at + above]! * share);
@@ -275,7 +277,8 @@ export class Estimator {
       own[agent * 3 + i]! += gain * (residual > own[agent * 3 + i]! ? AGENT_TAUS[i]! : AGENT_TAUS[i]! - 1);
     const seen = (this.#seen[agentClass]! += 1);
     const at = agentClass * TAUS.length;
-    const [stepMax, weight] = [1 / (10 + seen / 10), 1 / Math.min(COVERAGE_WINDOW, 100 + seen)];
+    const stepMax = 1 / (10 + seen / 10);
+    const weight = 1 / Math.min(COVERAGE_WINDOW, 100 + seen);
     for (let i = 0; i < TAUS.length; i++) {
       const cold = i === 0 ? 1 : (COLD_START_FACTORS[count] ?? 1);
       const isCovered = residual <= this.#logRatio[at + i]! + (cold === 1 ? 0 : naturalLog(cold));

@@ -28,7 +28,8 @@ export function applyHostHeartbeat(
   if (rows.some(({ index }) => index >= agents.length)) return { ok: false, reason: 'row-outside' };
   last.sequence = sequence;
   const at = heartbeat.at - offsetMs;
-  let [up, gone] = [0, 0];
+  let up = 0;
+  let gone = 0;
   for (let i = 0; i < agents.length; i++) {
     const agent = agents[i]!;
     if ((alive[i >>> 3]! & (1 << (i & 7))) !== 0) {

@@ -191,15 +191,20 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
    * questions. `at` is Infinity if no one is left.
    */
   #nextPerson({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
-    let [person, at, fewestQuestions] = [null as mesh.OnCall | null, Infinity, Infinity];
+    let person = null as mesh.OnCall | null;
+    let at = Infinity;
+    let fewestQuestions = Infinity;
     for (const each of this.#people.values()) {
       if (asked.includes(each.name) || !each.capabilities.includes(capability)) continue;
       const from = isOnCall(each, now) ? now : nextOnCall(each, now);
       const openQuestions = [...this.#jobs.values()].filter(
         (job) => job.state === 'asked' && job.asked.includes(each.name),
       ).length;
-      if (from < at || (from === at && openQuestions < fewestQuestions))
-        [person, at, fewestQuestions] = [each, from, openQuestions];
+      if (from < at || (from === at && openQuestions < fewestQuestions)) {
+        person = each;
+        at = from;
+        fewestQuestions = openQuestions;
+      }
     }
     return { person, at };
   }

@@ -658,7 +658,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     const healthy: number[] = [];
     for (const state of this.#regionReports())
       for (const [i, sector] of state.sectors.entries()) {
-        const [up, down] = [state.active[i]! + state.degraded[i]!, state.offline[i]! + state.quarantined[i]!];
+        const up = state.active[i]! + state.degraded[i]!;
+        const down = state.offline[i]! + state.quarantined[i]!;
         if (up >= HEALTHY_SHARE * (up + down) && !state.open_sectors.includes(sector)) healthy.push(sector);
       }
     return healthy;
@@ -687,10 +688,14 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
 
   /** Returns the coordinator with the mesh's best agent for a capability, or -1 if no agent is known to have it. */
   #bestRegionFor(capability: string): number {
-    let [region, score] = [-1, Infinity];
+    let region = -1;
+    let score = Infinity;
     for (const [number, { state }] of this.#regions.entries()) {
       const best = state?.best.find((each) => each.capability === capability);
-      if (best !== undefined && best.score < score) [region, score] = [number, best.score];
+      if (best !== undefined && best.score < score) {
+        region = number;
+        score = best.score;
+      }
     }
     return region;
   }

@@ -35,7 +35,8 @@ export class PrepareTimes {
 
   /** Returns a function that gives the time to allow for an agent's prepare in milliseconds, or null if it was never measured. */
   leads(): (agent: number) => number | null {
-    const [ratio, slowest] = [this.#ratios.high(), this.#durations.high() ?? 0];
+    const ratio = this.#ratios.high();
+    const slowest = this.#durations.high() ?? 0;
     return (agent) => {
       const usual = this.#usualMs.get(agent);
       if (usual === undefined) return null;
@@ -76,7 +77,10 @@ export function planCalls(
     .filter((slot) => fate[slot] === SEND)
     .toSorted((a, b) => sendInMs[a]! - sendInMs[b]!);
   const counts = new Int32Array(4);
-  [counts[SEND], counts[ABSTAIN]] = [order.length, slots - order.length];
-  const [leadMs, standby, hedgeInMs] = [new Float32Array(slots), new Int32Array(slots).fill(-1), new Float32Array(0)];
+  counts[SEND] = order.length;
+  counts[ABSTAIN] = slots - order.length;
+  const leadMs = new Float32Array(slots);
+  const standby = new Int32Array(slots).fill(-1);
+  const hedgeInMs = new Float32Array(0);
   return { now, target: now, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts };
 }

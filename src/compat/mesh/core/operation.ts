@@ -37,7 +37,10 @@ const STOPPED = 64;
  * - `STUCK`: its agent reported a conflict (it rejected the operation), and no standby is instructed.
  * - `OUT`: it is not expected to be ready by T.
  */
-const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
+const READY = 0;
+const TRANSIT = 1;
+const STUCK = 2;
+const OUT = 3;
 
 export type CommitResult =
   | 'counted'

@@ -216,7 +216,11 @@ export class Recovery {
     const failures = this.#spans.map((span) => [...span.values()].reduce((sum, count) => sum + count, 0));
     let worst = -1;
     let worstCount = 0;
-    for (const [sector, count] of this.#spans.at(-1)!) if (count > worstCount) [worst, worstCount] = [sector, count];
+    for (const [sector, count] of this.#spans.at(-1)!)
+      if (count > worstCount) {
+        worst = sector;
+        worstCount = count;
+      }
     this.#spans.push(new Map());
     if (this.#spans.length > 4) this.#spans.shift();
     const isGrowing =

@@ -213,7 +213,8 @@ export class Registry {
   /** Returns the success rate in the last hour from 0 to 1, or null if there were no requests. */
   reliability(agent: number, now: number): number | null {
     this.#advanceSpan(now);
-    let [requests, succeeded] = [0, 0];
+    let requests = 0;
+    let succeeded = 0;
     for (let at = agent * SPANS; at < (agent + 1) * SPANS; at++) {
       requests += this.#requests[at]!;
       succeeded += this.#succeeded[at]!;

@@ -46,7 +46,8 @@ export class Survey {
     this.#breakers = breakers;
     this.#agents = agents;
     const { sectors } = places.topology.shape;
-    [this.#sums, this.#counts] = [new Float64Array(sectors), new Float64Array(sectors)];
+    this.#sums = new Float64Array(sectors);
+    this.#counts = new Float64Array(sectors);
     this.sectorLeads = region === null ? null : [];
     for (let sector = 0; sector < sectors; sector++) if (places.regionOf(sector) === region) this.#sectors.push(sector);
   }

@@ -124,11 +124,15 @@ function consensusAnswer(agents: readonly number[], answers: ReadonlyMap<number,
 
 export function mostCommonValue<T>(values: Iterable<T>): { readonly value: T | null; readonly count: number } {
   const counts = new Map<T, number>();
-  let [value, most] = [null as T | null, 0];
+  let value = null as T | null;
+  let most = 0;
   for (const each of values) {
     const count = (counts.get(each) ?? 0) + 1;
     counts.set(each, count);
-    if (count > most) [value, most] = [each, count];
+    if (count > most) {
+      value = each;
+      most = count;
+    }
   }
   return { value, count: most };
 }

@@ -349,7 +349,8 @@ export class AgentHosts {
         if (typeof answer !== 'object' || answer === null) return; // a module can post to this port too
         if ('ready' in answer) {
           this.module = answer.ready;
-          [state.isUp, state.beatAt] = [true, performance.now()];
+          state.isUp = true;
+          state.beatAt = performance.now();
           return resolve();
         }
         if ('undelivered' in answer) answer.undelivered.forEach((each) => this.#undelivered(each));
@@ -360,7 +361,9 @@ export class AgentHosts {
       });
       worker.once('exit', (code) => {
         const { isUp, beatAt, incarnation } = state;
-        [state.worker, state.isUp, state.start.pulse[PULSE.committing]] = [null, false, 0];
+        state.worker = null;
+        state.isUp = false;
+        state.start.pulse[PULSE.committing] = 0;
         for (const agent of this.#options.agentsOn(state.host)) this.columns.calls[agent] = this.columns.abandoned[agent] = 0;
         for (const answer of state.waiting.values()) answer(null);
         const hung = isUp && performance.now() - beatAt > HUNG_MS;
@@ -415,8 +418,11 @@ export class AgentHosts {
     this.#checkedAt = now;
     for (const state of this.#hosts) {
       const beats = Atomics.load(state.start.pulse, PULSE.beats);
-      if (beats !== state.beats) [state.beats, state.beatAt, state.suspects] = [beats, now, []];
-      else state.beatAt += late;
+      if (beats !== state.beats) {
+        state.beats = beats;
+        state.beatAt = now;
+        state.suspects = [];
+      } else state.beatAt += late;
       if (state.isUp && now - state.beatAt > SUSPECT_MS) state.suspects.push(readSuspect(state.start.pulse));
       if (state.isUp && now - state.beatAt > HUNG_MS) void state.worker?.terminate();
     }

@@ -588,7 +588,8 @@ export class AgentRows {
    * listed in the report's `nothing` field.
    */
   recount({ operation, owners }: mesh.Recount, to: string): void {
-    const [asked, idle] = [new Set(owners), new Set(owners)];
+    const asked = new Set(owners);
+    const idle = new Set(owners);
     for (const table of [...this.#tables.values(), ...this.#finished]) {
       if (table.operation !== operation) continue;
       const rows: number[] = [];

@@ -18,7 +18,8 @@ const orders = new Map<number, GateOrder>();
  * Bounds on how early the thread wakes before T, because waking can take milliseconds on a busy machine. The margin adapts to
  * twice the recent wake-up delay, so a quiet machine spins very little.
  */
-const [EARLY_MS_MIN, EARLY_MS_MAX] = [0.2, 2];
+const EARLY_MS_MIN = 0.2;
+const EARLY_MS_MAX = 2;
 let earlyMs = EARLY_MS_MAX;
 /**
  * Orders whose times are this close together fire as one batch. The orders of one operation have slightly different times,

@@ -24,7 +24,8 @@ const AGENTS_PER_CLOCK_READ = 32;
  * time. Each row commits once, even if two threads call this. Returns the number of rows that this call committed.
  */
 export function commitParked({ agent, state, offUs }: Columns, held: Uint8Array, off: () => number): number {
-  let [committed, offNow] = [0, 0];
+  let committed = 0;
+  let offNow = 0;
   for (let row = 0; row < state.length; row++) {
     if (state[row] !== PARKED || held[agent[row]!] !== 0) continue;
     if (committed % AGENTS_PER_CLOCK_READ === 0) offNow = off();

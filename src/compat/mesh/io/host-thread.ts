@@ -126,7 +126,9 @@ const beatLag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
 beatLag.enable();
 let wakeLateUs = 0;
 let gateLate = new QuantileSketch(5, 32);
-let [sent, received, refused] = [0, 0, 0];
+let sent = 0;
+let received = 0;
+let refused = 0;
 /** Counts by type and reason, reported to the parent with the next heartbeat. */
 const undelivered = new Map<string, Undelivered>();
 
@@ -378,7 +380,9 @@ port.on('message', (order: ParentMessage) => {
       };
       lag.reset();
       gateLate = new QuantileSketch(5, 32);
-      [sent, received, refused] = [0, 0, 0];
+      sent = 0;
+      received = 0;
+      refused = 0;
       return port.postMessage({ ask: order.ask, figures } satisfies HostThreadMessage);
     }
     case 'traffic':

@@ -130,7 +130,8 @@ export class TwoPhase {
     if (action === undefined || action.stage === 'closed') return;
     if (decision === 'ABORT') return this.#close(action, 'aborted', 'the operation was aborted');
     if (decision !== 'COMMIT' || action.stage === 'decided') return;
-    [action.target, action.hasT] = [target, true];
+    action.target = target;
+    action.hasT = true;
     if (this.#options.now() > target) return this.#close(action, 'missed', 'the decision arrived after the target time');
     action.stage = 'decided';
     this.#arm(action);

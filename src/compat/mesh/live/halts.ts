@@ -59,7 +59,8 @@ export class Halts {
       // Halt the threads first, so that nothing commits while the freeze is on its way to the mesh actor.
       const busy = isHalt ? [...hosts.halt(agents)] : [];
       apply('freeze', target);
-      const [idle, unnamedBusy] = [agents.length - busy.length, busy.slice(NAMED_MAX)];
+      const idle = agents.length - busy.length;
+      const unnamedBusy = busy.slice(NAMED_MAX);
       const names = busy.slice(0, NAMED_MAX).map((agent) => `agent/${agent}`);
       for (const [i, name] of names.entries()) interrupted.set(name, [busy[i]!]);
       if (unnamedBusy.length > 0) {

@@ -145,19 +145,18 @@ export class LatencyModel {
     this.#random = seededRandom(seed);
     this.#normal = Float32Array.from({ length: NORMAL_TABLE_SIZE }, () => {
       // The Box-Muller transform.
-      const [u, v] = [this.#random.unit(), this.#random.unit()];
+      const u = this.#random.unit();
+      const v = this.#random.unit();
       return Math.sqrt(-2 * Math.log(1 - u)) * Math.cos(2 * Math.PI * v);
     });
     for (let i = 0; i < this.#exp.length; i++) this.#exp[i] = Math.exp(i / 2_048 - 4);
     const column = (): Float32Array => new Float32Array(this.agents);
-    [this.forwardMs, this.reverseMs, this.serviceMs, this.reportedAgeMs, this.#jitter, this.#utilisation] = [
-      column(),
-      column(),
-      column(),
-      column(),
-      column(),
-      column(),
-    ];
+    this.forwardMs = column();
+    this.reverseMs = column();
+    this.serviceMs = column();
+    this.reportedAgeMs = column();
+    this.#jitter = column();
+    this.#utilisation = column();
     this.depth = new Uint8Array(this.agents);
     this.reportedDepth = new Uint8Array(this.agents);
     this.downUntil = new Float64Array(this.agents).fill(-1);
@@ -292,7 +291,8 @@ export class LatencyModel {
     const u = this.#random.unit();
     let i = 1;
     while (LATENCY_MODEL.tokens[i]![0] < u) i += 1;
-    const [[low, from], [high, to]] = [LATENCY_MODEL.tokens[i - 1]!, LATENCY_MODEL.tokens[i]!];
+    const [low, from] = LATENCY_MODEL.tokens[i - 1]!;
+    const [high, to] = LATENCY_MODEL.tokens[i]!;
     return Math.round(from + ((u - low) / (high - low)) * (to - from));
   }
 

@@ -240,21 +240,43 @@ const leastUpperBound = (base: readonly Part[], keyword: string): number =>
   schemas(base).reduce((least, { [keyword]: value }) => (typeof value === 'number' && value < least ? value : least), Infinity);
 
 function numberClause(base: readonly Part[]): NumberClause {
-  let [min, minOpen, max, maxOpen, integer] = [-Infinity, false, Infinity, false, false];
+  let min = -Infinity;
+  let minOpen = false;
+  let max = Infinity;
+  let maxOpen = false;
+  let integer = false;
   const multiples: number[] = [];
   for (const schema of schemas(base)) {
     const { minimum, exclusiveMinimum, maximum, exclusiveMaximum, multipleOf } = schema;
-    if (typeof minimum === 'number' && minimum > min) [min, minOpen] = [minimum, false];
-    if (typeof exclusiveMinimum === 'number' && exclusiveMinimum >= min) [min, minOpen] = [exclusiveMinimum, true];
-    if (typeof maximum === 'number' && maximum < max) [max, maxOpen] = [maximum, false];
-    if (typeof exclusiveMaximum === 'number' && exclusiveMaximum <= max) [max, maxOpen] = [exclusiveMaximum, true];
+    if (typeof minimum === 'number' && minimum > min) {
+      min = minimum;
+      minOpen = false;
+    }
+    if (typeof exclusiveMinimum === 'number' && exclusiveMinimum >= min) {
+      min = exclusiveMinimum;
+      minOpen = true;
+    }
+    if (typeof maximum === 'number' && maximum < max) {
+      max = maximum;
+      maxOpen = false;
+    }
+    if (typeof exclusiveMaximum === 'number' && exclusiveMaximum <= max) {
+      max = exclusiveMaximum;
+      maxOpen = true;
+    }
     if (typeof multipleOf === 'number') multiples.push(multipleOf);
     const types = [schema.type].flat();
     if (types.includes('integer') && !types.includes('number')) integer = true;
   }
   if (integer) {
-    if (Number.isFinite(min)) [min, minOpen] = [minOpen ? Math.floor(min) + 1 : Math.ceil(min), false];
-    if (Number.isFinite(max)) [max, maxOpen] = [maxOpen ? Math.ceil(max) - 1 : Math.floor(max), false];
+    if (Number.isFinite(min)) {
+      min = minOpen ? Math.floor(min) + 1 : Math.ceil(min);
+      minOpen = false;
+    }
+    if (Number.isFinite(max)) {
+      max = maxOpen ? Math.ceil(max) - 1 : Math.floor(max);
+      maxOpen = false;
+    }
   }
   return { kind: 'number', min, minOpen, max, maxOpen, integer, multiples };
 }

@@ -307,7 +307,8 @@ class PatternParser {
       if (this.#letters[this.#at] === '-' && this.#letters[this.#at + 1] !== ']') {
         this.#at += 1;
         const last = this.#classMember();
-        const [from, until] = [first[0]?.[0], last[0]?.[1]];
+        const from = first[0]?.[0];
+        const until = last[0]?.[1];
         const single = first.length === 1 && last.length === 1 && first[0]![0] === first[0]![1] && last[0]![0] === last[0]![1];
         if (!single || from === undefined || until === undefined || from > until) throw new NotRegular();
         ranges.push([from, until]);

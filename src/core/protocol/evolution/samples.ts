@@ -219,7 +219,8 @@ export class Samples {
     // Collect the property names and name patterns that the hints mention. `childHints` serves only as a visitor here.
     const outerNames = new Set<string>();
     const patterns = new Set(propertyPatterns(clause));
-    let [propertiesMax, newNames] = [0, NEW_NAMES];
+    let propertiesMax = 0;
+    let newNames = NEW_NAMES;
     for (const hint of hints) {
       childHints(hint, (schema) => {
         for (const name of Object.keys((schema.properties as object | undefined) ?? {})) outerNames.add(name);

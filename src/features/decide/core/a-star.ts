@@ -71,7 +71,8 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
   const { start, isGoal, next, heuristic = (): number => 0, key: stateKey = jsonKey, maxStates = STATES_DEFAULT } = problem;
   const open = new Heap<Node<S, A>>(isBefore);
   const best = new Map<string | number, Node<S, A>>();
-  let [order, expanded] = [0, 0];
+  let order = 0;
+  let expanded = 0;
   const reach = (state: S, cost: number, from: Node<S, A>['from']): void => {
     const key = stateKey(state);
     checkArgument('aStar', 'key(state)', key, aKey);

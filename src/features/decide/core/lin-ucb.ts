@@ -61,7 +61,9 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
   const arms = [...options.arms];
   const b = Array.from({ length: features }, () => 0);
   const prior: Model = { factor: b.map((_, i) => [...b.slice(0, i), Math.sqrt(ridge)]), b };
-  const [aState, aContext, anArm] = [banditStateRule(arms, aModel(features)), aVector(features), is.oneOf(...arms)];
+  const aState = banditStateRule(arms, aModel(features));
+  const aContext = aVector(features);
+  const anArm = is.oneOf(...arms);
   return Object.freeze<LinUcb<A>>({
     initial: Object.freeze({}),
     choose(state, context) {
@@ -116,10 +118,12 @@ function dot(shorter: readonly number[], other: readonly number[]): number {
 
 /** Returns the Cholesky factor of L Lᵀ + x xᵀ, computed with Givens rotations. */
 function rankOneUpdate(factor: Model['factor'], context: readonly number[]): number[][] {
-  const [rows, x] = [factor.map((row) => [...row]), [...context]];
+  const rows = factor.map((row) => [...row]);
+  const x = [...context];
   for (const [k, pivot] of rows.entries()) {
     const length = Math.sqrt(pivot[k]! * pivot[k]! + x[k]! * x[k]!);
-    const [cosine, sine] = [pivot[k]! / length, x[k]! / length];
+    const cosine = pivot[k]! / length;
+    const sine = x[k]! / length;
     pivot[k] = length;
     for (let i = k + 1; i < rows.length; i++) {
       const entry = rows[i]![k]!;

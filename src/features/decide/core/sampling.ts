@@ -28,7 +28,8 @@ function sampleGamma(random: Random, shape: number): number {
 /** Marsaglia's polar method. */
 function sampleNormal(random: Random): number {
   for (;;) {
-    const [u, v] = [2 * random.unit() - 1, 2 * random.unit() - 1];
+    const u = 2 * random.unit() - 1;
+    const v = 2 * random.unit() - 1;
     const s = u * u + v * v;
     if (s > 0 && s < 1) return u * Math.sqrt((-2 * naturalLog(s)) / s);
   }

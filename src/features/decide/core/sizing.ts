@@ -86,7 +86,8 @@ export function kellySizer(options: SizerOptions): Sizer {
     size(state, limits = {}) {
       checkArgument('kellySizer.size', 'state', state, someMoments);
       checkOptions<SizeLimits>('kellySizer.size', limits, { capital: is.number(0, MAGNITUDE_MAX), min: aValue, max: aValue });
-      const [low, high] = [Math.max(min, limits.min ?? min), Math.min(max, limits.max ?? max)];
+      const low = Math.max(min, limits.min ?? min);
+      const high = Math.min(max, limits.max ?? max);
       if (!(low <= high))
         throw new InvalidOptionError(`kellySizer.size: no size is at least ${low} and at most ${high}; correct "min" or "max"`);
       const wanted = state.count < minSamples ? 0 : toFinite((limits.capital ?? 1) * fraction * kellyFraction(state));

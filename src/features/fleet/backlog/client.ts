@@ -69,7 +69,8 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   return {
     connection,
     async send(original, { field, user, mayQueue }) {
-      const [request, now] = [withChosenId(original, field, user), Date.now()];
+      const request = withChosenId(original, field, user);
+      const now = Date.now();
       if (!mayQueue) return connection.request<Receipt>(request);
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
       // A delay becomes an absolute time, because it counts from now and not from when the fleet starts.

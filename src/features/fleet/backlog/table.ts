@@ -70,7 +70,8 @@ export class Backlog {
    * A rejected message with the same id is replaced.
    */
   async add(message: QueuedMessage): Promise<boolean> {
-    const [table, hash] = [this.#table, idHash(message.id, message.user)];
+    const table = this.#table;
+    const hash = idHash(message.id, message.user);
     const body = await this.#database.seal(JSON.stringify(message));
     await this.#query(`DELETE FROM ${table} WHERE fleet = $1 AND id_hash = $2 AND state <> 'pending'`, hash);
     const added = await this.#query(

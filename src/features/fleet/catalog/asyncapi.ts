@@ -14,7 +14,8 @@ export function describeFleetApi({ name, agents, inputs, offers, outputs }: Flee
   const actions = agents.flatMap(({ plan }) => plan.actions ?? []);
   for (const contract of actions) registry.add(contract);
   const busDocument = buildAsyncApi(registry, { title: name, version: '1' });
-  const [messages, schemas] = [{ ...busDocument.components.messages }, { ...busDocument.components.schemas }];
+  const messages = { ...busDocument.components.messages };
+  const schemas = { ...busDocument.components.schemas };
   const channels: Record<string, JsonObject> = {};
   const operations: Record<string, JsonObject> = {};
   const addChannel = (type: string, address: string | null): void =>

@@ -100,7 +100,8 @@ export class CommandServer {
   }
 
   async #perform(request: FleetRequest, untilAnswered: () => AbortSignal): Promise<unknown> {
-    const [flow, log] = [await this.#flow, this.#outputLog];
+    const flow = await this.#flow;
+    const log = this.#outputLog;
     switch (request.op) {
       case 'describe':
         return this.#summary();

@@ -101,7 +101,8 @@ export function createFleetClient(
   ): Promise<ClientReceipt> => {
     checkArgument('send', 'contract', contract, aContract);
     const { key, trace, options, isUserFixed } = acceptSendOptions(callOptions);
-    const [{ type }, data] = [contract, copyJson(given, contract.type)];
+    const { type } = contract;
+    const data = copyJson(given, contract.type);
     const request: SendRequest = {
       op: 'send',
       type,

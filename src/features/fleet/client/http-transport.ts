@@ -112,7 +112,8 @@ export class Transport {
    * has lasted longer than `retryMs`.
    */
   #createRetryHandler({ signal }: Call): (error: unknown) => Promise<void> {
-    let [deadline, pauseMs] = [Infinity, PAUSE_MS];
+    let deadline = Infinity;
+    let pauseMs = PAUSE_MS;
     return async (error) => {
       signal?.throwIfAborted();
       deadline = Math.min(deadline, Date.now() + (this.#options.retryMs ?? 30_000));
@@ -157,7 +158,8 @@ export class Transport {
       );
       if (!response.ok) throw problemToError(parseProblem(response.status, await withIdleTimeout(response.text())));
       if (response.body === null) return;
-      const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
+      const reader = response.body.getReader();
+      const decoder = new TextDecoder();
       // oxlint-disable-next-line no-await-in-loop -- in order
       for (let read; !(read = await withIdleTimeout(reader.read())).done;)
         yield decoder.decode(read.value as Uint8Array, { stream: true });

@@ -64,7 +64,8 @@ export class AccessServer {
    */
   async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const [stop, timer] = [new StopToken(), setTimeout(resolve, POLL_MS)];
+    const stop = new StopToken();
+    const timer = setTimeout(resolve, POLL_MS);
     const pages: Pages = [];
     this.#polls.get(replaces)?.();
     this.#polls.set(poll, resolve);
@@ -131,7 +132,8 @@ class StreamPolls {
     if (newReads.length === 0) return;
     const [replaces, inheritedReads = []] =
       this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
-    const [poll, reads] = [randomUUID(), [...inheritedReads.filter(isOpen), ...newReads]];
+    const poll = randomUUID();
+    const reads = [...inheritedReads.filter(isOpen), ...newReads];
     const settle = (read: Read, outcome: Read['outcome']): void => {
       read.outcome ??= outcome;
       for (const wake of read.waiters) wake();

@@ -21,7 +21,8 @@ export async function askSocket(
   if (findDirectCall(store) !== undefined) return askHost(store, { verb, request }, timeoutMs);
   const text = JSON.stringify(request);
   if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
-  const [folder, file] = [join(dirname(store), REQUEST_FOLDER), temporaryName()];
+  const folder = join(dirname(store), REQUEST_FOLDER);
+  const file = temporaryName();
   await mkdir(folder, { recursive: true, mode: 0o700 });
   try {
     await writeFile(join(folder, file), text, { mode: 0o600 });

@@ -14,7 +14,8 @@ import type { AskOptions, AskTarget, FleetSettings, NodeInfo } from './types.ts'
 export const MESSAGE_BYTES_MAX: number = 16 * 1024 * 1024 + 4096; // with room for the envelope
 const TIMEOUT_MS_MIN = 30_000;
 const WATCH_MS = 250;
-const [RETRY_MS_MIN, RETRY_MS_MAX] = [10, 200];
+const RETRY_MS_MIN = 10;
+const RETRY_MS_MAX = 200;
 const REREAD_MS = 50;
 
 /**

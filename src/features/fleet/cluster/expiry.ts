@@ -21,7 +21,8 @@ export function startExpiry(
     // Data in one partition can keep a record of another, so all must be read.
     const { databases, unreached } = await stores();
     if (unreached.length > 0) throw new Error(unreached[0]!.problem);
-    const [heads, cipher] = [await locatedHeads(databases, name, null), await node.cipher()];
+    const heads = await locatedHeads(databases, name, null);
+    const cipher = await node.cipher();
     const opened = users().flatMap((partition, number) =>
       heads
         .filter((head) => head.name === partitionHost(name, number))

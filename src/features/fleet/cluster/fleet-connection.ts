@@ -13,7 +13,8 @@ import { connectCluster, type ConnectClusterOptions } from './client.ts';
 import { readRecord } from './node-record.ts';
 import type { ClusterLink } from './types.ts';
 
-const [ANSWER_MS_MIN, ANSWER_MS_MAX] = [4000, 10_000]; // a request times out after one lease period, clamped to this range
+const ANSWER_MS_MIN = 4000;
+const ANSWER_MS_MAX = 10_000; // a request times out after one lease period, clamped to this range
 const IDLE_MS = 1000;
 const RETRY_MS = 200;
 

@@ -92,8 +92,11 @@ export class Heartbeat {
     }
     if (!this.hasLease) this.#lose(); // after a process pause, this reply can arrive before the expiry timer fires
     if (performance.now() >= validUntil) return;
-    const [wasLost, hadFailed] = [this.#state === 'lost', this.#failure !== null];
-    [this.#state, this.#failure, this.#validUntil] = ['held', null, validUntil];
+    const wasLost = this.#state === 'lost';
+    const hadFailed = this.#failure !== null;
+    this.#state = 'held';
+    this.#failure = null;
+    this.#validUntil = validUntil;
     clearTimeout(this.#expiry);
     this.#expiry = setTimeout(() => this.#lose(), validUntil - performance.now());
     if (wasLost) options.onRegained();
@@ -102,7 +105,8 @@ export class Heartbeat {
 
   #lose(): void {
     if (this.#state !== 'held') return;
-    [this.#state, this.#validUntil] = ['lost', 0];
+    this.#state = 'lost';
+    this.#validUntil = 0;
     this.#options.onLost(this.#failure ?? 'the process was paused or overloaded, or PostgreSQL did not answer in time');
   }
 }

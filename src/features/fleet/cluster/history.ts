@@ -61,7 +61,8 @@ export async function startHistory(
     // An older node does not record which checkpoints its witness has.
     for (const head of hasOlderNodes ? await heads() : []) await keepAllHashes(head.database, head, head.length);
     for (const head of (await heads()).filter(isHeld)) {
-      const [last, at] = [lastPasses.get(head.name), performance.now()];
+      const last = lastPasses.get(head.name);
+      const at = performance.now();
       if (last?.length === head.length && at - last.at < QUIET_LEASE_PERIODS * fleet.leaseMs) continue;
       await indexHistory(head.database, head, { signal });
       await applyPrunings(head.database, head, signal); // completes a pruning that was interrupted

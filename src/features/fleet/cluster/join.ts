@@ -48,7 +48,8 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
   try {
     // The record that the node's previous process left in the state directory. A `session` is the id of one process lifetime.
     const previousRecord = readRecord(home, options.fleet);
-    const [name, session] = [options.node ?? previousRecord?.node ?? newName(), randomUUID()];
+    const name = options.node ?? previousRecord?.node ?? newName();
+    const session = randomUUID();
     const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
     const database = closeLater(await openDatabase(store, security, { onConnectionLimit: warn }));
     closeLater(await serveNodeSocket(home, options.fleet, () => node));

@@ -36,7 +36,10 @@ export class PendingRows implements RequestStore {
   /** Calls retry during a database outage until `giveUp` is aborted. */
   constructor(database: Database, fleet: string, cipher: Cipher | null, giveUp: AbortSignal, partition: string = fleet) {
     this.#partition = partition;
-    [this.#database, this.#fleet, this.#cipher, this.#giveUp] = [database, fleet, cipher, giveUp];
+    this.#database = database;
+    this.#fleet = fleet;
+    this.#cipher = cipher;
+    this.#giveUp = giveUp;
   }
 
   /** Returns the pending requests of another partition of the same fleet. */

@@ -68,7 +68,8 @@ export class PostgresRows implements SharedRows {
   readonly #fleet: string;
 
   private constructor(database: Database, fleet: string) {
-    [this.#database, this.#fleet] = [database, fleet];
+    this.#database = database;
+    this.#fleet = fleet;
   }
 
   static async open(database: Database, fleet: string): Promise<PostgresRows> {

@@ -91,7 +91,8 @@ export async function startMemory(
     replicas: regionReplica === null ? [fleetReplica] : [fleetReplica, regionReplica],
     ofPartition(name) {
       const withSweeping = (replica: Replica) => ({ ...replica, pending: new SweptRequests(replica.pending.of(name)) });
-      const [common, local] = [withSweeping(fleetReplica), regionReplica && withSweeping(regionReplica)];
+      const common = withSweeping(fleetReplica);
+      const local = regionReplica && withSweeping(regionReplica);
       const regional = local && regionalMemory(local, common);
       return {
         ...common,

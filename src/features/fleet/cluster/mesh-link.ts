@@ -68,8 +68,11 @@ export class ClusterMeshLink implements MeshLink {
   #lastReported = '';
 
   constructor(node: Node, clock: MeshClock, retention: Retention | undefined) {
-    [this.node, this.labels] = [node.name, node.labels];
-    [this.#node, this.#clock, this.#retention] = [node, clock, retention];
+    this.node = node.name;
+    this.labels = node.labels;
+    this.#node = node;
+    this.#clock = clock;
+    this.#retention = retention;
   }
 
   start(handlers: LinkHandlers): Promise<void> {
@@ -159,7 +162,8 @@ export class ClusterMeshLink implements MeshLink {
    * 3. Tells this node's sector if the root has changed.
    */
   async #runElection(): Promise<void> {
-    const [node, { tables, handlers }] = [this.#node, this.#started!];
+    const node = this.#node;
+    const { tables, handlers } = this.#started!;
     if (this.#closed.signal.aborted) return;
     const isCandidate = node.hasLease && rootCandidates(this.#sectors()).some(({ session }) => session === node.session);
     let lease = await tables.root();

@@ -85,7 +85,10 @@ export class MeshTables {
   #revision = 0;
 
   private constructor({ database, fleet, session }: ClusterNode, cipher: StoreCipher | null) {
-    [this.#database, this.#fleet, this.#session, this.#cipher] = [database, fleet.name, session, cipher];
+    this.#database = database;
+    this.#fleet = fleet.name;
+    this.#session = session;
+    this.#cipher = cipher;
   }
 
   static async open(node: ClusterNode): Promise<MeshTables> {

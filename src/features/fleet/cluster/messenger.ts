@@ -9,7 +9,8 @@ import { connectNats } from '../../../runtime/nats/client.ts';
 import { NatsRequests } from '../../../runtime/nats/requests.ts';
 import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';
 
-const [ANSWERED, REFUSED] = [0, 1]; // the first byte of an answer
+const ANSWERED = 0;
+const REFUSED = 1; // the first byte of an answer
 
 export class Messenger {
   /** The NATS servers' addresses, without credentials. */

@@ -70,8 +70,13 @@ export class Node implements ClusterNode {
   /** The node must already be in the roster. */
   constructor(parts: NodeParts, roster: Roster) {
     const { name, session, fleet, database, messenger } = parts;
-    [this.name, this.session, this.home, this.labels] = [name, session, parts.home, parts.labels];
-    [this.fleet, this.database, this.#parts] = [fleet, database, parts];
+    this.name = name;
+    this.session = session;
+    this.home = parts.home;
+    this.labels = parts.labels;
+    this.fleet = fleet;
+    this.database = database;
+    this.#parts = parts;
     const transport: EnvelopeTransport = async (node, envelope, signal) =>
       node.session === session ? this.receive(envelope) : (messenger?.send(node, envelope, signal) ?? null);
     this.#asker = new Asker(database, fleet, roster, transport, () => messenger?.problem ?? null);

@@ -55,7 +55,8 @@ const ERASURE_OPS: ReadonlySet<unknown> = new Set(['describe', 'forget-user']);
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
   const openOptions = { ...context.how, store };
-  const [{ name }, { home, nats, security, clock = systemClock() }] = [definition, openOptions];
+  const { name } = definition;
+  const { home, nats, security, clock = systemClock() } = openOptions;
   refuseEmbeddedFleet(home, name);
   const failure = Promise.withResolvers<Error>();
   const agentLabels = await Promise.all(
@@ -137,7 +138,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         });
       // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from before the fleet was migrated
       // to the cluster. The node that owns the first partition serves the cluster's backlog.
-      const [clusterBacklog, embeddedBacklog] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
+      const clusterBacklog = await postgresBacklog(node, stopping.signal);
+      const embeddedBacklog = fileBacklog(home, name);
       const backlog = serve(clusterBacklog, () => node.holds(partitionHost(name, 0)));
       const users = addPlugin(
         startUsers(node, definition, partitions, guard, {

@@ -149,8 +149,10 @@ export class PartitionHolder {
     }
     const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
-      const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
-      const [isLeasedHere, isAssignedHere] = [session === node.session, assignment.get(host) === node.name];
+      const held = this.#tenancies.get(host);
+      const session = roster.sessions.get(host);
+      const isLeasedHere = session === node.session;
+      const isAssignedHere = assignment.get(host) === node.name;
       if (held !== undefined) {
         // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;

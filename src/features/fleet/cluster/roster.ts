@@ -72,7 +72,8 @@ interface RosterRow {
 }
 
 export async function readRoster(database: Queryable, fleet: string): Promise<Roster> {
-  const [askedAt, before] = [performance.now(), Date.now()];
+  const askedAt = performance.now();
+  const before = Date.now();
   // `to_jsonb` also works in a database that no node of this release has migrated, which lacks the column `features`.
   const [row] = (await database.query<RosterRow>(
     `SELECT ${epochMillisSql('clock_timestamp()')} AS now,

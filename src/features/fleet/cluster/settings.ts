@@ -64,7 +64,8 @@ export async function storedFleets(database: Queryable): Promise<readonly FleetS
 export async function findStoredFleet(database: Database, name: string | undefined): Promise<FleetSettings> {
   const all = await storedFleets(database);
   const found = all.filter((one) => name === undefined || one.name === name);
-  const [where, names] = [`PostgreSQL at ${database.name}`, all.map((one) => one.name).join(', ')];
+  const where = `PostgreSQL at ${database.name}`;
+  const names = all.map((one) => one.name).join(', ');
   if (found.length > 1) throw new InvalidOptionError(`${where} holds ${all.length} fleets (${names}): name one of them`);
   if (found.length === 0) {
     const what = all.length === 0 ? `${where} holds no fleet` : `${where} holds no fleet ${name}, only ${names}`;

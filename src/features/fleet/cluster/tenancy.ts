@@ -122,7 +122,8 @@ export class Tenancy {
   #createHostLease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;
     const { database, fleet, leases } = options;
-    const [{ name }, lost] = [this.#host, this.#lost.signal];
+    const { name } = this.#host;
+    const lost = this.#lost.signal;
     const setIsolating = (isIsolating: boolean): Promise<void> =>
       retryDuringOutage(() => leases.setIsolating(name, isIsolating), lost);
     return {

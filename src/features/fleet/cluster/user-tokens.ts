@@ -29,10 +29,12 @@ export function clusterTokenSource(node: ClusterNode, { users: partitions }: Par
 
 /** Reuses a successful result of `read` for `ms` milliseconds. */
 function cached<T>(ms: number, read: () => Promise<T>): () => Promise<T> {
-  let [value, until]: [Promise<T> | null, number] = [null, 0];
+  let value: Promise<T> | null = null;
+  let until: number = 0;
   return () => {
     if (value !== null && performance.now() < until) return value;
-    [value, until] = [read(), Infinity];
+    value = read();
+    until = Infinity;
     value.then(
       () => (until = performance.now() + ms),
       () => (until = 0),

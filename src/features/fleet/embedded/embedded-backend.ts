@@ -46,7 +46,8 @@ import type { Holders } from '../users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
   const { definition, how: openOptions, telemetry, stopping, onFailed } = context;
-  const [{ name }, { home }] = [definition, openOptions];
+  const { name } = definition;
+  const { home } = openOptions;
   refuseClusterUse(name, home, openOptions);
   // Fail early if the fleet is already running. Opening the flow's store would detect that too, but only after a wait for the
   // memory's store, which is opened first.
@@ -120,7 +121,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         hasTopics: openOptions.topics !== false,
       });
       const { embeddedStoreSize, freeDiskSpace } = await import('../monitoring/store-size.ts');
-      const [storeSize, freeSpace] = [embeddedStoreSize(home, name), freeDiskSpace(home, name)];
+      const storeSize = embeddedStoreSize(home, name);
+      const freeSpace = freeDiskSpace(home, name);
       let monitor: ConnectorMonitor | null = null;
       const vitals = async (): Promise<FleetVitals> => {
         const [connectors = [], storeBytes] = await Promise.all([monitor?.read(), storeSize.read(), freeSpace.read()]);
@@ -141,7 +143,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       );
       opened = flow;
       telemetry.gauges(function* () {
-        const [bytes, free] = [storeSize.peek(), freeSpace.peek()];
+        const bytes = storeSize.peek();
+        const free = freeSpace.peek();
         if (bytes !== null) yield ['skein_store_bytes', bytes];
         if (free !== null) yield ['skein_store_free_bytes', free];
         yield* monitor?.gauges() ?? [];

@@ -24,7 +24,9 @@ import { removeLeftovers } from '../users/leftovers.ts';
  */
 export async function encryptStored(home: string, fleet: string): Promise<string[]> {
   const directory = partitionDirectory(home, fleet, 0);
-  const [path, key, host] = [join(directory, 'store.db'), loadDataKey(directory)!, memoryHost(fleet)];
+  const path = join(directory, 'store.db');
+  const key = loadDataKey(directory)!;
+  const host = memoryHost(fleet);
   if (existsSync(path))
     await withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async ({ store }) => {
       encryptColumns(path, key, STORE_COLUMNS);

@@ -25,7 +25,8 @@ import type { FleetDefinition } from '../types.ts';
 const SERVED_MAX = 256; // concurrent requests from other shards; each waits for the result of one message
 export const USER_MARK = '#user=';
 const CALLER_CHARS_MAX = 256;
-const [POLL_MS, RETRY_MS_MAX] = [200, 60_000];
+const POLL_MS = 200;
+const RETRY_MS_MAX = 60_000;
 
 export class FleetShard implements RemoteCalls {
   readonly #home: string;

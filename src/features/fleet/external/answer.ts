@@ -75,7 +75,8 @@ export interface SignatureRequest {
 export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: boolean): SignatureRequest | null {
   const found = agentFleets.get(ctx.runtime);
   if (found?.mesh.acceptResult === undefined) return null;
-  const [{ fleet, partition, mesh }, salt] = [found, randomUUID()];
+  const { fleet, partition, mesh } = found;
+  const salt = randomUUID();
   const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(JSON.parse(JSON.stringify(data ?? null)))) };
   const request = {
     agent: ctx.runtime.name,

@@ -262,7 +262,8 @@ export class Timeline {
     };
     const begun = progress.running.get(step.at) ?? (step.is === 'ended' ? progress.waits.get(step.at) : undefined);
     const event = begun ?? this.#add(fact, fields);
-    const [until, cost] = [date ?? step.until, progress.costs.get(step.at)];
+    const until = date ?? step.until;
+    const cost = progress.costs.get(step.at);
     Object.assign(event, until !== undefined && { until }, cost && { cost });
     progress.running.delete(step.at);
     progress.costs.delete(step.at);

@@ -118,7 +118,8 @@ export class Facts {
   async #findCorrelations(subject: string, agents: readonly string[]): Promise<void> {
     const keys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
     // The correlation of the message with this own id, and those of the messages with this key, each with the hash of its user.
-    const [own, scopes] = [new Set<string>(), new Map<string, string>()];
+    const own = new Set<string>();
+    const scopes = new Map<string, string>();
     await this.#lookUp(keys, (_, { inputs, entries }) => {
       for (const { input } of inputs) {
         if (input.kind !== 'message') continue;

@@ -71,7 +71,8 @@ export async function joinPrompt(
     segments.unshift(own);
     // Only the first message of a segment can stand for several, so the others are counted from its end.
     starts.unshift(link.count - own.length);
-    [earlier, one] = [link.from, parent];
+    earlier = link.from;
+    one = parent;
   }
 
   const context = await findContext([call, ...earlierEvents.toReversed()], linkOf(call).context, load);

@@ -129,7 +129,8 @@ function verifyReport(
   const same = keys.filter(({ publicKey, witness }) => witness !== true && equalBytes(publicKey, claimed.publicKey));
   const trusted = same.find(({ name }) => name === claimed.name) ?? same[0];
   if (trusted === undefined) return null;
-  const [report, signedBy] = [JSON.parse(text) as SectorReport, noteKey(trusted, sha256)];
+  const report = JSON.parse(text) as SectorReport;
+  const signedBy = noteKey(trusted, sha256);
   try {
     const signatures = memberSignatures(report, revocations);
     return {
@@ -151,7 +152,8 @@ interface VerifiedEntry {
 /** Verifies that an entry is in a ledger whose checkpoint one of `keys` has signed, and adds that key to `signers`. */
 function verifyEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): VerifiedEntry {
   const bytes = (text: string): Buffer => Buffer.from(text, 'hex');
-  const [{ index }, header] = [proof, decodeLedgerHeader(bytes(proof.header))];
+  const { index } = proof;
+  const header = decodeLedgerHeader(bytes(proof.header));
   requireValid(header?.index === index, `entry ${index} has the header of another`);
   const bodyHash = bytes(proof.bodyHash);
   requireValid(proof.body === null || equalBytes(sha256(bytes(proof.body)), bodyHash), `the body of entry ${index} was changed`);

@@ -113,7 +113,8 @@ function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, 
   const record = asFields(value);
   // An `ended` record is a reply. Its `key` field is `<agent>/<message id>`, and an id has 32 characters.
   if (table === 'outbound' && record['is'] === 'ended') {
-    const [item, data] = [record['key'] as string, asFields(record['ending'])['value']];
+    const item = record['key'] as string;
+    const data = asFields(record['ending'])['value'];
     const reply = { agent: item.slice(0, -33), kind: 'reply', id: item.slice(-32), type: null } as const;
     return data === undefined ? null : { time, ...reply, data, signedBy, toPartitions };
   }

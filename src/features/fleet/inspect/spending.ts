@@ -36,7 +36,8 @@ export async function readFleetSpending(
         const note = 'Of what an earlier release of Skein spent, only the last 30 days are included, without models or users.';
         return { totals: [...totals, ...notRecorded(sampled, totals)], byUser, notes: earlier === null ? [] : [note] };
       }
-      const [own, hash] = [[] as flow.SpendingRecord[], userHash(userKey(user))];
+      const own: flow.SpendingRecord[] = [];
+      const hash = userHash(userKey(user));
       for (const day of new Set(totals.map(({ at }) => dayPrefix(at))))
         own.push(...(await readTable<flow.SpendingRecord>(partition, USER_SPENDING_TABLE, `${day}${hash}/`)).values()); // oxlint-disable-line no-await-in-loop -- one day at a time
       return { totals: own, byUser: own, notes: [] };
@@ -50,7 +51,8 @@ export async function readFleetSpending(
 }
 
 async function readDays(partition: PartitionReader, table: string, from: number, until: number): Promise<flow.SpendingRecord[]> {
-  const [records, end] = [[] as flow.SpendingRecord[], dayPrefix(until)];
+  const records: flow.SpendingRecord[] = [];
+  const end = dayPrefix(until);
   for (let after = dayPrefix(from); ;) {
     const page = await partition.records({ room: FLOW_ACTOR, table, prefix: '', after, limit: PAGE }); // oxlint-disable-line no-await-in-loop -- page by page
     const inRange = page.filter(({ key }) => key < end);
@@ -85,7 +87,8 @@ function notRecorded(sampled: readonly flow.SpendingRecord[], records: readonly 
   const recorded = Map.groupBy(records, group);
   return [...Map.groupBy(sampled, group)].flatMap(([key, parts]) => {
     const [all, known] = [parts, recorded.get(key) ?? []].map((list) => list.reduce(addAmounts, ZERO));
-    const [tokens, nanoUsd] = [Math.max(0, all!.tokens - known!.tokens), Math.max(0, all!.nanoUsd - known!.nanoUsd)];
+    const tokens = Math.max(0, all!.tokens - known!.tokens);
+    const nanoUsd = Math.max(0, all!.nanoUsd - known!.nanoUsd);
     return tokens + nanoUsd === 0 ? [] : [{ ...parts[0]!, tokens, nanoUsd, unpricedTokens: nanoUsd === 0 ? tokens : 0 }];
   });
 }

@@ -63,7 +63,9 @@ export class KeyFile implements KeyRowStore {
       } catch {
         throw new SkeinError('corrupt', `line ${index + 1} of ${this.#path} is damaged: restore the file from a backup`);
       }
-    [this.#isRead, this.#bytes, this.#rowsUntilCompaction] = [true, bytes, 2 * rows.size + SPARE_ROWS - count];
+    this.#isRead = true;
+    this.#bytes = bytes;
+    this.#rowsUntilCompaction = 2 * rows.size + SPARE_ROWS - count;
     return [...rows];
   }
 
@@ -71,7 +73,8 @@ export class KeyFile implements KeyRowStore {
     const rows = this.#load();
     const line = `${JSON.stringify(rows)}\n`;
     writeAtomicSync(this.#path, line, { mode: 0o600, flush: true });
-    [this.#bytes, this.#rowsUntilCompaction] = [Buffer.byteLength(line), rows.length + SPARE_ROWS];
+    this.#bytes = Buffer.byteLength(line);
+    this.#rowsUntilCompaction = rows.length + SPARE_ROWS;
     await syncPath(dirname(this.#path));
   }
 }

@@ -46,7 +46,8 @@ export class KeyState {
     }
     if (id.startsWith('enrolment/')) return [id, this.enrolments.apply(subject, value as Enrolment | null)];
     if (!id.startsWith('name/')) return [id, null];
-    const [before, row] = [this.names.get(subject), value as NameRow | null];
+    const before = this.names.get(subject);
+    const row = value as NameRow | null;
     const former = before && this.#namesByKey.get(before.key);
     if (former?.delete(subject) === true && former.size === 0) this.#namesByKey.delete(before!.key);
     this.#countName(before?.issuedAt, -1);
@@ -118,7 +119,8 @@ export class KeyState {
 
   /** @throws SkeinError with the code `overloaded` if the token that was created at `issuedAt` may not add these names. */
   requireRoom(names: readonly string[], issuedAt: number): void {
-    const [count, added] = [this.#nameCounts.get(issuedAt) ?? 0, names.filter((name) => !this.names.has(name)).length];
+    const count = this.#nameCounts.get(issuedAt) ?? 0;
+    const added = names.filter((name) => !this.names.has(name)).length;
     if (issuedAt === Infinity || count + added <= this.rowsMax) return;
     throw new SkeinError(
       'overloaded',
@@ -155,7 +157,8 @@ export class KeyChange {
 
   /** Moves the names of the earlier keys to this key, unless it is refused. */
   rotate(verified: VerifiedKey): KeyRefusal | null {
-    const [{ key }, refusal] = [verified, this.state.refuseKey(verified)];
+    const { key } = verified;
+    const refusal = this.state.refuseKey(verified);
     for (const previous of refusal === null ? this.state.unrotated(verified) : []) {
       const names = this.state.namesOf(previous);
       for (const name of names) this.put(`name/${name}`, { ...this.state.names.get(name)!, key, since: this.#now });
@@ -184,7 +187,9 @@ export class KeyChange {
   ): Map<string, KeyRefusal> {
     const { key, isTemporary } = verified;
     this.state.requireRoom(names, issuedAt);
-    const [refused, added, keyRefusal] = [new Map<string, KeyRefusal>(), [] as string[], this.rotate(verified)];
+    const refused = new Map<string, KeyRefusal>();
+    const added: string[] = [];
+    const keyRefusal = this.rotate(verified);
     for (const name of names) {
       const refusal = keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
       const before = this.state.names.get(name);

@@ -4,7 +4,8 @@
  */
 import { InvalidOptionError } from '../../../core/kernel/errors.ts';
 
-const [ITEM_NAME, LOG_ITEM_NAME] = ['skein-member-key', 'skein-member-commits'];
+const ITEM_NAME = 'skein-member-key';
+const LOG_ITEM_NAME = 'skein-member-commits';
 /** A lock of this age is taken to be left by a crash. */
 const LOCK_STALE_MS = 30_000;
 const LOCK_POLL_MS = 20;
@@ -76,7 +77,8 @@ export function exclusively<T>(change: () => Promise<T>): Promise<T> {
 function logFile(key: string, keptChars: number): StoredLog {
   const fs = process.getBuiltinModule('node:fs/promises');
   const locked = keyFile(key);
-  const [path, previous] = [`${locked.name}.commits`, `${locked.name}.commits.old`];
+  const path = `${locked.name}.commits`;
+  const previous = `${locked.name}.commits.old`;
   const readFile = async (file: string): Promise<string> =>
     (await fs.readFile(file, 'utf8').catch((error: unknown) => ignoreCode(error, 'ENOENT'))) ?? '';
   const size = async (): Promise<number> =>

@@ -24,7 +24,9 @@ export class KeyTable implements KeyRowStore {
   #version = 0;
 
   private constructor(database: Database, fleet: string, copy: KeyCopy | null) {
-    [this.#database, this.#fleet, this.#copy] = [database, fleet, copy];
+    this.#database = database;
+    this.#fleet = fleet;
+    this.#copy = copy;
   }
 
   /** `file` is the node's `KeyCopy`. What it already has is put back, in case the database was restored. */

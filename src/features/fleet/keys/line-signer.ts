@@ -41,7 +41,8 @@ export class LineSigner {
   #signing: Promise<void> | null = null;
 
   constructor(key: MemberKey, connection: SignerConnection) {
-    [this.#memberKey, this.#connection] = [key, connection];
+    this.#memberKey = key;
+    this.#connection = connection;
   }
 
   /** Presents the member's current key, unless the node has it. */
@@ -62,7 +63,8 @@ export class LineSigner {
       );
     else if (line.type === 'identified') {
       const isFirst = this.#accepted === null;
-      [this.#accepted, this.#presenting] = [this.#presenting, null];
+      this.#accepted = this.#presenting;
+      this.#presenting = null;
       if (isFirst) this.#connection.onIdentified();
       this.identify(); // the key may have been rotated meanwhile
     } else if (line.type === 'cancel') this.#parts.delete(line.call);

@@ -15,7 +15,8 @@ export class MemberKey {
   #checkAt = 0;
 
   constructor(key: SigningKey, report: (error: Error) => void) {
-    [this.current, this.#report] = [key, report];
+    this.current = key;
+    this.#report = report;
   }
 
   /** Reads the storage again, which another process may share. */

@@ -49,7 +49,8 @@ export class KeyRegistry {
   #prunedAt = -Infinity;
 
   private constructor(options: RegistryOptions, store: KeyRowStore) {
-    [this.#options, this.#store] = [options, store];
+    this.#options = options;
+    this.#store = store;
   }
 
   static async open(options: RegistryOptions): Promise<KeyRegistry> {
@@ -181,7 +182,8 @@ export class KeyRegistry {
   #apply(rows: readonly KeyRow[]): void {
     for (const row of rows) this.state.apply(row);
     const subjects = (prefix: string): string[] => rows.flatMap(([id]) => (id.startsWith(prefix) ? id.slice(prefix.length) : []));
-    const [names, keys] = [subjects('name/'), subjects('key/')];
+    const names = subjects('name/');
+    const keys = subjects('key/');
     if (names.length + keys.length > 0) for (const listener of this.#listeners) listener(names, keys);
   }
 

@@ -41,7 +41,8 @@ export class SectorKeys {
   #query: Promise<unknown> = Promise.resolve();
 
   constructor(registry: KeyRegistry, sector: SectorAccess) {
-    [this.registry, this.sector] = [registry, sector];
+    this.registry = registry;
+    this.sector = sector;
     const { state } = registry;
     registry.onChange((names, keys) => {
       for (const name of [...names, ...keys.flatMap((key) => state.namesOf(key))]) {

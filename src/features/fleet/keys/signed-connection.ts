@@ -23,7 +23,8 @@ import {
 /** How many finished `ask` lines are remembered, so that a second answer to one of their calls is noticed. */
 const ASKS_KEPT = 32;
 /** The room in a statement's text: for its context, and for each answer or commit that it adds. */
-const [CONTEXT_CHARS, ENTRY_CHARS] = [4_096, 512];
+const CONTEXT_CHARS = 4_096;
+const ENTRY_CHARS = 512;
 
 export interface SigningConnection {
   send(line: NodeLine): void;
@@ -62,7 +63,8 @@ export class SignedConnection implements KeyHolder {
   #hasJoined = false;
 
   constructor(keys: SectorKeys, connection: SigningConnection) {
-    [this.#keys, this.#connection] = [keys, connection];
+    this.#keys = keys;
+    this.#connection = connection;
   }
 
   /** The key that the client has proved to have. */
@@ -95,7 +97,8 @@ export class SignedConnection implements KeyHolder {
     if (statement.nonce !== this.#nonce || statement.fleet !== this.#keys.sector.fleet)
       throw new SignatureError('the statement does not answer the last challenge');
     this.#nonce = null;
-    const [verified, current] = [{ key, earlier, isTemporary }, this.#verified?.key];
+    const verified = { key, earlier, isTemporary };
+    const current = this.#verified?.key;
     if (current === undefined ? this.#hasJoined : ![key, ...earlier].includes(current))
       throw new InvalidDataError("a connection's key must be presented before its first join, and can then only be rotated");
     this.#next = key;
@@ -235,7 +238,8 @@ export class SignedConnection implements KeyHolder {
     });
     if (added.length === 0) return;
     requireCompact(signed, new Set(added.map(([number]) => number)).size);
-    const [contradicted, evidence] = [new Set<string>(), new Set([signed])];
+    const contradicted = new Set<string>();
+    const evidence = new Set([signed]);
     for (const [index, [number, member, sha256]] of answers.entries()) {
       const call = ask.calls.get(number)!;
       if (call.first === undefined) {

@@ -230,7 +230,8 @@ export class ActionRunner {
     let run = this.#runs.get(operation.run);
     if (run !== undefined) return run;
     const contract = this.#options.actions.find(({ type }) => type === operation.action);
-    let [payload, invalid]: [unknown, string | null] = [null, null];
+    let payload: unknown = null;
+    let invalid: string | null = null;
     try {
       payload = freezePayload(acceptRemotePayload(contract, operation.payload));
     } catch (error) {

@@ -30,7 +30,9 @@ export function systemClock(): MeshClock {
 
 /** How far the system's wall clock is ahead of `clock`, in milliseconds. */
 export function wallSkew(clock: MeshClock): number {
-  const [before, wall, after] = [clock(), Date.now(), clock()];
+  const before = clock();
+  const wall = Date.now();
+  const after = clock();
   return wall > after + SKEW_MS_MIN ? wall - after : wall < before - SKEW_MS_MIN ? wall - before : 0;
 }
 

@@ -180,7 +180,8 @@ function awayInPhases(phases: readonly CascadePhase[]): Pick<CascadeResult, 'awa
 }
 
 function selectMembers(members: readonly MeshMember[], { members: names, labels = {} }: MemberSelector): MeshMember[] {
-  const [named, wanted] = [new Set(names), Object.entries(labels)];
+  const named = new Set(names);
+  const wanted = Object.entries(labels);
   return members.filter(
     (member) =>
       (named.size === 0 || selectorNames(member).some((name) => named.has(name))) &&

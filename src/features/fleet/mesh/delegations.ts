@@ -101,7 +101,8 @@ export class Delegations {
   }
 
   async #runOrFollow(task: Task, earlier: Promise<unknown> | undefined): Promise<MeshDelegateResult> {
-    const [run, cancelled] = [randomUUID(), new AbortController()];
+    const run = randomUUID();
+    const cancelled = new AbortController();
     this.#running.set(run, { id: operationId(task.key), cancelled });
     try {
       await earlier?.catch(() => {});
@@ -117,7 +118,8 @@ export class Delegations {
     const { key, text, from, choice, admission, timeoutMs, trace } = task;
     const startedAt = performance.now();
     const failures: MemberFailure[] = [];
-    const [taskId, deadline] = [sha256Hex(key).slice(0, 32), Date.now() + timeoutMs];
+    const taskId = sha256Hex(key).slice(0, 32);
+    const deadline = Date.now() + timeoutMs;
     let last: Omit<MeshDelegateResult, 'failures' | 'durationMs'> | null = null;
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
       const id = randomUUID();
@@ -145,7 +147,8 @@ export class Delegations {
       let ending: Pick<MeshDelegateResult, 'outcome' | 'value' | 'error'>;
       try {
         const result = await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs, signal }, assign);
-        const [answer, failure] = [result.answers[0], result.failures[0]];
+        const answer = result.answers[0];
+        const failure = result.failures[0];
         if (answer !== undefined) ending = { outcome: 'done', value: answer.value };
         else if (failure !== undefined) ending = { outcome: 'failed', error: failure.error };
         else

@@ -14,7 +14,11 @@ import { handlingMember } from './member-info.ts';
 import type { MeshMember } from './types.ts';
 
 // The terms of a rank for a task, from the weakest to the strongest. The latency class adds 0 to 5, and chance less than 1.
-const [CANDIDATE, BUSY, TRIPPED, UNRANKED, PERSON] = [10, 10_000, 1e10, 1e11, 1e12];
+const CANDIDATE = 10;
+const BUSY = 10_000;
+const TRIPPED = 1e10;
+const UNRANKED = 1e11;
+const PERSON = 1e12;
 
 type TargetRefusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
@@ -37,7 +41,8 @@ export function memberKey(name: string, node: string | null | undefined): string
 
 /** Returns the test of whether a member matches all selectors of the choice. */
 export function isChosen({ members, labels = {}, capability, failed }: GatherChoice): (member: Selectable) => boolean {
-  const [named, wanted] = [new Set(members), Object.entries(labels)];
+  const named = new Set(members);
+  const wanted = Object.entries(labels);
   const isCapable = (member: Selectable): boolean =>
     member.labels['capability'] === capability ||
     [...member.offers, ...member.actions].some((type) => type === capability || type.split('.')[2] === capability);
@@ -79,7 +84,8 @@ export async function chooseJoined(
     return denial(veto(name));
   };
   const ranked = matching.map((member) => ({ member, rank: rankOf(source, member, 0) })).toSorted(byRank);
-  const [ranks, refused]: [Map<string, number>, GatherTarget[]] = [new Map(), []];
+  const ranks: Map<string, number> = new Map();
+  const refused: GatherTarget[] = [];
   // Policies are evaluated only until enough members are found.
   for (const { member, rank } of ranked) {
     if (ranks.size === choice.count) break;

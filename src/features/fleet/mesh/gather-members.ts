@@ -38,7 +38,8 @@ export async function joinedTargets(
   const calls: AnsweredCall[] | undefined = admission && [];
   if (calls !== undefined) ended.addEventListener('abort', () => calls.length > 0 && joined.record(calls));
   let refusal: (() => string | null) | undefined;
-  const [isValid, statements] = [new Map<string, boolean>(), new Set<SignedStatement>()];
+  const isValid = new Map<string, boolean>();
+  const statements = new Set<SignedStatement>();
   const replies: [string, Json][] = [];
   ended.addEventListener('abort', () => {
     accounts.track(joined.judge(type, isValid));

@@ -44,7 +44,8 @@ export function gatherFrom(
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
       const type = contract?.type ?? (given as string);
-      const [data, resultHash] = [acceptPayload(payload, type, contract), contract?.resultHash];
+      const data = acceptPayload(payload, type, contract);
+      const resultHash = contract?.resultHash;
       return { id: randomUUID(), type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }), ...fields };
     };
     const accept = acceptorFor(contract) as (answer: unknown, member: string) => never;

@@ -45,7 +45,8 @@ export function unpackMembers(groups: readonly MemberGroup[]): ListedMember[] {
 
 /** Packs as many of the first outcomes as fit into one message. */
 export function packOutcomes(outcomes: readonly CallOutcome[]): PackedOutcome[] {
-  const [texts, seen] = [[] as string[], new Set<string>()];
+  const texts: string[] = [];
+  const seen = new Set<string>();
   const batch = takeBatch(outcomes, (outcome) => {
     const text = JSON.stringify('error' in outcome ? { error: outcome.error } : { value: outcome.value });
     texts.push(text);

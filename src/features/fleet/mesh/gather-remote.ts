@@ -34,7 +34,8 @@ export async function remoteTargets(
   ended: AbortSignal,
   cleanups: Cleanups,
 ): Promise<GatherTargets> {
-  const [isLocal, listKey] = [node !== null, `${node} ${request.type}`];
+  const isLocal = node !== null;
+  const listKey = `${node} ${request.type}`;
   const known = knownLists.get(listKey);
   const packing = { known: known?.digest ?? null };
   const opened = (await exchange({ op: 'gather', do: 'open', request, isLocal, packing }, ended)) as
@@ -86,7 +87,8 @@ class RemoteSession {
   }
 
   call(member: number, signal: AbortSignal): Promise<unknown> {
-    const [number, call] = [this.#nextCallNumber++, Promise.withResolvers<unknown>()];
+    const number = this.#nextCallNumber++;
+    const call = Promise.withResolvers<unknown>();
     this.#openCalls.set(number, call);
     this.#calls.push(member);
     signal.addEventListener('abort', () => {
@@ -120,7 +122,8 @@ class RemoteSession {
           ...(isRuns ? { runs: toRuns(calls) } : { calls }),
           aborts: this.#aborts,
         };
-        [this.#calls, this.#aborts] = [[], []];
+        this.#calls = [];
+        this.#aborts = [];
         await this.#request({ do: 'call', ...batch }, this.#ended);
       }
     } catch (error) {

@@ -144,7 +144,8 @@ export class FleetGathers {
   }
 
   async #open(request: GatherRequest, isLocal: boolean): Promise<OpenedSession> {
-    const [session, ended] = [randomUUID(), new AbortController()];
+    const session = randomUUID();
+    const ended = new AbortController();
     const { GatherSession } = await import('./gather-session.ts');
     const targets = await this.#targets(request, isLocal, ended.signal);
     this.#closed.signal.throwIfAborted();

@@ -83,7 +83,8 @@ export class JoinedProcess {
       spinLimitMs: Infinity,
       spend: this.#reports.add,
       checkVetoes: ({ run }) => {
-        const [refusal, vetoes] = [this.#commits?.refusal(run) ?? null, this.#vetoes.get(run)];
+        const refusal = this.#commits?.refusal(run) ?? null;
+        const vetoes = this.#vetoes.get(run);
         return refusal === null && vetoes === undefined ? null : (member) => refusal ?? vetoes?.get(member) ?? null;
       },
       report: (input) => this.#driver.handle(input),
@@ -143,7 +144,10 @@ export class JoinedProcess {
 
   #onDisconnected(problem: string): void {
     const wasWelcome = this.#isWelcomed;
-    [this.#socket, this.#isWelcomed, this.#pendingJoins, this.#problem] = [null, false, Infinity, problem];
+    this.#socket = null;
+    this.#isWelcomed = false;
+    this.#pendingJoins = Infinity;
+    this.#problem = problem;
     if (this.#leaving !== null) return;
     if (performance.now() >= this.#giveUpAt) this.#giveUp();
     this.#retry = setTimeout(() => this.#connect(), RETRY_MS);
@@ -191,11 +195,14 @@ export class JoinedProcess {
         idempotent,
       ),
     };
-    const [previousLabels, currentLabels] = [this.#joinedLabels, JSON.stringify(labels)];
+    const previousLabels = this.#joinedLabels;
+    const currentLabels = JSON.stringify(labels);
     const reserved = reservedAmong(members, agents);
     if (reserved.length > 0) this.#fail(new SkeinError('name-taken', nameTakenMessage(reserved)));
     if (reserved.length > 0 && this.#starting !== null) return;
-    [this.#joinedLabels, this.#isWelcomed, this.#pendingJoins] = [currentLabels, true, members.length];
+    this.#joinedLabels = currentLabels;
+    this.#isWelcomed = true;
+    this.#pendingJoins = members.length;
     if (previousLabels !== '' && previousLabels !== currentLabels)
       for (const name of members) this.#driver.handle({ type: 'leave', name });
     const spec = { actions: actions.map(({ type }) => type), labels };

@@ -48,7 +48,8 @@ import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
-const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
+const ROOT_WAIT_MS = 60_000;
+const ROOT_POLL_MS = 20;
 
 export interface MeshNodeOptions {
   readonly definition: FleetDefinition;
@@ -528,7 +529,8 @@ export class MeshNode implements Sector {
 
   async #sendSurvey(selection: protocol.MemberSelection, mode: SurveyMode): Promise<protocol.SurveyAnswer> {
     if (this.#closedError !== null) throw this.#closedError;
-    const [query, answer] = [++this.#lastId, Promise.withResolvers<protocol.SurveyAnswer>()];
+    const query = ++this.#lastId;
+    const answer = Promise.withResolvers<protocol.SurveyAnswer>();
     this.#surveys.set(query, answer);
     this.#driver.handle({ type: 'survey', query, selection, heal: false, ...mode });
     return answer.promise;

@@ -25,7 +25,8 @@ const ROUND_TRIPS_KEPT = 8;
 const RECHECK_MS = 10_000;
 const TICKET_MS = 86_400_000;
 /** Smaller changes of a measurement are not passed on, because each one wakes the coordinator. */
-const [NOISE_MS, NOISE_SHARE] = [2, 0.1];
+const NOISE_MS = 2;
+const NOISE_SHARE = 0.1;
 
 export interface SessionConnection {
   send(line: NodeLine): void;

@@ -62,7 +62,8 @@ export async function storeReport(
   { replies, statements = [], ...operation }: MemberReplies,
 ): Promise<{ entry: Json; blob: Json }> {
   const { signer, blobs } = await openSignerAndBlobs(fleet, place);
-  const [salt, node] = [randomUUID(), place.cluster?.name ?? null];
+  const salt = randomUUID();
+  const node = place.cluster?.name ?? null;
   const members: Record<string, string[]> = {};
   // Members often give the same answer, so a run of equal answers is hashed once.
   let last: readonly [value: Json, group: string[]] | undefined;

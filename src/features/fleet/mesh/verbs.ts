@@ -127,7 +127,9 @@ export async function broadcast(
   checkOptions<MeshBroadcastOptions>('broadcast', given, BROADCAST_RULES);
   const { choice, from, options } = splitOptions(given);
   const { quorum = 1, at, ...limits } = options;
-  const [id, startedAt, payload] = [randomUUID(), performance.now(), { text, from }];
+  const id = randomUUID();
+  const startedAt = performance.now();
+  const payload = { text, from };
   const all = (await transport.send({ op: 'mesh', do: 'members' }, limits.signal)) as readonly MeshMember[];
   const selected = selectMembers(all, choice);
   // A member that both offers the contract and acts on it gets the text once: as an action only if there is a target time.
@@ -178,7 +180,9 @@ export async function broadcast(
 
   const sum = (field: 'invited' | 'received' | 'acknowledged'): number =>
     deliveries.reduce((total, one) => total + one[field], 0);
-  const [invited, received, inInbox] = [sum('invited'), sum('received'), deliveries.flatMap((one) => one.inInbox)];
+  const invited = sum('invited');
+  const received = sum('received');
+  const inInbox = deliveries.flatMap((one) => one.inInbox);
   const delivered = received + inInbox.length;
   const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
   const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);

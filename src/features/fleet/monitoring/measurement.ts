@@ -39,7 +39,9 @@ export class Measurement {
     const startedAt = performance.now();
     if (this.#pending !== null || startedAt - this.#endedAt < Math.max(ageMsMax, this.#restMs)) return;
     const store = (value: number | null): void => {
-      [this.#value, this.#pending, this.#endedAt] = [value, null, performance.now()];
+      this.#value = value;
+      this.#pending = null;
+      this.#endedAt = performance.now();
       this.#restMs = value === null ? 0 : this.#restFactor * (this.#endedAt - startedAt);
     };
     this.#pending = this.#measure().then(store, () => store(null));

@@ -13,7 +13,8 @@ import { backoffMs } from '../../../core/structures/retry.ts';
 import { sendBlobs } from './blob-transfer.ts';
 import type { PartitionLink } from './link.ts';
 
-const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
+const PAUSE_MS_MIN = 20;
+const PAUSE_MS_MAX = 1_000;
 
 /**
  * The state of forwarding to the partition `to`. `hasNews` is set when the outbox may have unsent transfers for that partition.

@@ -53,7 +53,8 @@ export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
 export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
   const { fleet, number, layout, link, onEvent, budgets, previousHolder } = setup;
   const name = partitionHost(fleet, number);
-  const [stopping, ended] = [new AbortController(), new AbortController()];
+  const stopping = new AbortController();
+  const ended = new AbortController();
   setMaxListeners(0, stopping.signal, ended.signal);
   const composed = setup.compose(stopping.signal);
   const { options, internals } = composed;

@@ -216,7 +216,8 @@ export class Sender {
       inputs: batch.map(({ input }) => input),
       via: [...owners].filter((one) => one !== partition),
     } as const;
-    const [{ closed }, retries] = [this.#link, new AbortController()];
+    const { closed } = this.#link;
+    const retries = new AbortController();
     const onClosed = (): void => retries.abort(closed.reason);
     if (closed.aborted) onClosed();
     closed.addEventListener('abort', onClosed);

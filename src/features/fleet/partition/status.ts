@@ -56,7 +56,9 @@ function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[])
     usd: Math.round(sum(accounts, (account) => account[name]?.usd ?? 0) * 1e9) / 1e9,
   });
   if (accounts.length === 0) return null;
-  const [{ limit }, used, now] = [accounts[0]!, amount('used'), Date.now()];
+  const { limit } = accounts[0]!;
+  const used = amount('used');
+  const now = Date.now();
   const { tokens = Infinity, usd = Infinity, perMs } = limit ?? {};
   const exhausted = used.tokens >= tokens || used.usd >= usd;
   const resumesAt = exhausted && perMs !== undefined && tokens > 0 && usd > 0 ? now - (now % perMs) + perMs : null;

@@ -83,7 +83,8 @@ export class FleetTables {
     count: number,
     labels: Labels,
   ): Promise<StoredLayout> {
-    const [fleet, plans] = [this.#fleet, agents.map(({ plan }) => plan)];
+    const fleet = this.#fleet;
+    const plans = agents.map(({ plan }) => plan);
     await migrate(this.#database, 'partitions', MIGRATIONS);
     return this.#database.transaction(async (transaction) => {
       const insert = (table: string, rows: readonly object[]): Promise<unknown> =>
@@ -139,7 +140,8 @@ export class FleetTables {
 
   /** Reserves a batch of attempts within the agent's cluster-wide rate limit. Resolves with their number once they may start. */
   async takeRate(agent: string, limit: RateLimit): Promise<number> {
-    const [intervalMs, burst] = [limit.perMs / limit.max, burstSize(limit)];
+    const intervalMs = limit.perMs / limit.max;
+    const burst = burstSize(limit);
     const count = Math.max(1, Math.min(burst, Math.floor(GRANT_MS / intervalMs)));
     const values = [this.#fleet, agent, `${limit.max}/${limit.perMs}`, count * intervalMs, burst * intervalMs];
     for (;;) {

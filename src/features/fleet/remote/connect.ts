@@ -15,7 +15,8 @@ import { UpgradeProbe } from './upgrade-probe.ts';
 import type { MemberState } from './work.ts';
 
 const PATH = '/api/v1/members/connect';
-const [RETRY_MS_MIN, RETRY_MS_MAX] = [250, 10_000];
+const RETRY_MS_MIN = 250;
+const RETRY_MS_MAX = 10_000;
 /** The backoff starts again only after a connection has lasted this long, so that two clients with one name do not spin. */
 const STABLE_MS = 10_000;
 /** The refusals that the first connection does not retry. */

@@ -39,7 +39,8 @@ export class LeaseClock {
   }
 
   pong({ sent, at, leaseMs }: Extract<NodeLine, { type: 'pong' }>): void {
-    const [returned, wallOffsetMs] = [performance.now(), this.#pings.get(sent)];
+    const returned = performance.now();
+    const wallOffsetMs = this.#pings.get(sent);
     if (wallOffsetMs === undefined) return;
     this.#pings.delete(sent);
     this.#clock.addExchange({ sent, received: at, answered: at, returned });

@@ -13,7 +13,8 @@ import type { PendingSpend } from './pending-spend.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
 
 /** The reports of a large batch wait this long, so that they take no CPU from other connections that are still committing. */
-const [LARGE_BATCH_MIN, QUIET_MS] = [100, 100];
+const LARGE_BATCH_MIN = 100;
+const QUIET_MS = 100;
 
 /** How many members the latest action has in this process. Many small connections together are a large batch too. */
 let latest = { id: '', members: 0 };

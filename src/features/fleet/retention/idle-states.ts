@@ -75,7 +75,8 @@ async function* ownersWithWork(store: ErasableStore, agents: readonly FlowAgent[
 function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Generator<string> {
   const envelope = findEnvelope({ write, index: 0 });
   if (envelope === null) return;
-  const [{ type, correlation }, data] = [envelope, envelope.data as Json];
+  const { type, correlation } = envelope;
+  const data = envelope.data as Json;
   const original = write.table === DEAD_TABLE ? (JSON.parse(write.value) as DeadLetter).resume?.message : undefined;
   for (const { name, takes } of agents)
     for (const contract of takes.filter((one) => one.type === type)) {
@@ -87,11 +88,13 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
 
 async function* storedStates(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
   yield* statelessThreads(store);
-  let [owner, parts] = ['', 0];
+  let owner = '';
+  let parts = 0;
   for await (const part of scanRecords(store, [FLOW_ACTOR, STATE_TABLE])) {
     const next = stateRecordOwner(part);
     if (next !== owner && parts > 0) yield [owner, parts];
-    [owner, parts] = [next, next === owner ? parts + 1 : 1];
+    parts = next === owner ? parts + 1 : 1;
+    owner = next;
   }
   if (parts > 0) yield [owner, parts];
 }

@@ -33,7 +33,8 @@ export function keepRecordsExpiring(
     ageMs: number,
     work: (all: readonly ExpiringPartition[]) => Promise<void>,
   ): Promise<void> => {
-    let [delay, failure] = [Math.min(pruneIntervalMs(ageMs), FIRST_DELAY_MS_MAX), ''];
+    let delay = Math.min(pruneIntervalMs(ageMs), FIRST_DELAY_MS_MAX);
+    let failure = '';
     /* oxlint-disable no-await-in-loop -- one search at a time */
     while (await sleep(delay, true, { signal, ref: false }).catch(() => false)) {
       const began = performance.now();
@@ -41,7 +42,8 @@ export function keepRecordsExpiring(
         .then((all) => (all.length === 0 ? undefined : work(all)))
         .then(() => '', errorMessage);
       if (problem !== '' && problem !== failure && !signal.aborted) warn(`${what} failed, and will be tried again: ${problem}`);
-      [delay, failure] = [Math.max(pruneIntervalMs(ageMs), (performance.now() - began) * PAUSE_FACTOR), problem];
+      delay = Math.max(pruneIntervalMs(ageMs), (performance.now() - began) * PAUSE_FACTOR);
+      failure = problem;
     }
     /* oxlint-enable no-await-in-loop */
   };

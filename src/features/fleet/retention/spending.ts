@@ -11,7 +11,8 @@ export async function expireSpending(partitions: readonly ExpiringPartition[], m
   for (const { store, expire } of partitions)
     for (const table of [USER_SPENDING_TABLE, SPENDING_TABLE]) {
       const before = Math.max(0, Date.now() - Math.max(maxAgeMs, table === SPENDING_TABLE ? TOTALS_MS_MIN : 0));
-      const [lastDay, keys] = [dayPrefix(before), [] as string[]];
+      const lastDay = dayPrefix(before);
+      const keys: string[] = [];
       for await (const { key, value } of scanRecords(store, [FLOW_ACTOR, table])) {
         if (key.slice(0, lastDay.length) > lastDay) break;
         if ((JSON.parse(value) as SpendingRecord).at < before && keys.push(key) === BATCH)

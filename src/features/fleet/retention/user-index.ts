@@ -40,7 +40,8 @@ export async function sweepUserIndex(partitions: readonly ExpiringPartition[], s
     for await (const { key, value } of scanRecords(store, [FLOW_ACTOR, USER_TABLE])) {
       const name = EXPIRING.exec(key)?.[1];
       if (name === undefined) continue;
-      const [hasData, wasUnused] = [marks.has(name), value === 'false'];
+      const hasData = marks.has(name);
+      const wasUnused = value === 'false';
       if (hasData && !wasUnused) continue;
       const become = hasData ? 'used' : wasUnused ? 'deleted' : 'unused';
       if (batches[become].push(key) === BATCH) await flush(become);

@@ -128,7 +128,8 @@ export function scheduleAgent(fleet: string, timetables: readonly Timetable[], w
     const isWaiting = after - clock > CLOCK_NOISE_MS && (timetable.next(clock) ?? Infinity) <= after;
     if (isWaiting && warned.get(timetable.name) !== after) {
       warned.set(timetable.name, after);
-      const [until, shown] = [new Date(after).toISOString(), new Date(clock).toISOString()];
+      const until = new Date(after).toISOString();
+      const shown = new Date(clock).toISOString();
       warn?.(
         `the schedule ${timetable.name} waits until ${until}, because the clock was once ahead: it now shows ${shown}, and the ticks in between were already due. To continue now and repeat them, give the schedule a new "name"`,
       );

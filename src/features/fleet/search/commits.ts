@@ -82,7 +82,9 @@ export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMa
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };
-  const [id, row, cause] = [item.slice(-32), toMessageRow(item, value), message?.correlation ?? correlation];
+  const id = item.slice(-32);
+  const row = toMessageRow(item, value);
+  const cause = message?.correlation ?? correlation;
   // `view.name` is the id that the sender chose. Omit an idempotency key that was merely derived from it.
   const idempotencyKey = idempotencyKeys.get(id) === `id/${view?.name}` ? undefined : idempotencyKeys.get(id);
   // There is no row if the message was forwarded to another partition.

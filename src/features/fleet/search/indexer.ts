@@ -59,7 +59,8 @@ export async function indexInBackground(partition: PartitionReader, signal?: Abo
   try {
     /* oxlint-disable no-await-in-loop -- page by page */
     for (let length = await partition.ledgerLength(); ; signal?.throwIfAborted()) {
-      const [before, started] = [length, performance.now()];
+      const before = length;
+      const started = performance.now();
       const progress = await queueStep(partition, tables);
       const restMs = Math.min(REST_MS_MAX, (performance.now() - started) * REST_PER_WORK);
       length = await partition.ledgerLength();

@@ -21,7 +21,8 @@ import { maskEncrypted, matches, type MessageFilter, termLists } from './filter.
 import { isOwnLetter } from './indexer.ts';
 import { forwardedKeys, type OpenIndex, rowsWith, withIndexes } from './open-index.ts';
 
-const [READ_MIN, READ_MAX] = [50, 1000];
+const READ_MIN = 50;
+const READ_MAX = 1000;
 
 export interface FoundMessage extends MessageRow {
   readonly correlation: string;
@@ -79,7 +80,8 @@ export function findMessages(
       const hits = new Map<string, Hits['hits'][number]>();
       const addIfMatch = (row: IndexedRow): boolean => {
         const { id, position } = row;
-        const [entry, at] = [shownEntry(row, keys, encrypted), Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS)];
+        const entry = shownEntry(row, keys, encrypted);
+        const at = Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS);
         // Skip the forwarding partition's row of a message, and the internal work of system agents (not `isListed`).
         const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
         if (isHit) hits.set(`${entry.agent}/${id}`, { position, ledger, message: foundMessage({ ...row, entry }, at, ledger) });

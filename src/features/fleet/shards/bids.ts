@@ -37,9 +37,11 @@ export interface BiddingRound {
 
 export function collectBids(shards: readonly ShardAgent[], request: BidRequest, conditions: Conditions): BiddingRound {
   const { id, data } = request.message;
-  const [paused, declined]: [Record<string, string>, Record<string, string>] = [{}, {}];
+  const paused: Record<string, string> = {};
+  const declined: Record<string, string> = {};
   const offers = shards.flatMap((shard) => {
-    const [{ name, atOnce }, { kind, scope }] = [shard.plan, shard.terms];
+    const { name, atOnce } = shard.plan;
+    const { kind, scope } = shard.terms;
     const { open = 0, failureRate = 0, isBreakerOpen = false, pause = null } = conditions.get(name) ?? {};
     const usd = evaluateBid(shard, request);
     if (typeof usd === 'string') declined[name] = usd;

@@ -15,7 +15,8 @@ import { shardRegions } from './regions.ts';
 import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
-const [PAUSE_MS, PAUSE_MS_MAX] = [250, 60_000];
+const PAUSE_MS = 250;
+const PAUSE_MS_MAX = 60_000;
 
 type BrokerContext = Pick<AgentContext, 'message' | 'now' | 'step' | 'sleep' | 'setStatus'>;
 
@@ -44,7 +45,8 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
     const contract = offers.find(({ type }) => type === ctx.message.type)!;
     for (let shards = byType.get(contract.type)!; ;) {
       const { bids, paused } = await negotiate(shards, market, ctx);
-      const [winner, hasOtherBidders] = [bids[0]!.shard, bids.length + Object.keys(paused).length > 1];
+      const winner = bids[0]!.shard;
+      const hasOtherBidders = bids.length + Object.keys(paused).length > 1;
       const addressed: AddressedContract = { ...contract, hash: contract.hash, to: winner };
       try {
         return await ctx.call(addressed, request);

@@ -10,7 +10,8 @@ import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './i
 import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
 
 // The pause after a check that never completed, as when a policy has denied it. It doubles, because each leaves a dead letter.
-const [UNANSWERED_MS, UNANSWERED_MS_MAX] = [60_000, 86_400_000];
+const UNANSWERED_MS = 60_000;
+const UNANSWERED_MS_MAX = 86_400_000;
 const INCIDENTS_MAX = 1_024; // bounds the record; far more than it takes to reach any `max`
 
 export class Pool implements InstancePool {
@@ -120,7 +121,8 @@ export class Pool implements InstancePool {
   }
 
   #whyNoSpawn({ isOverBudget }: PoolTurn): string | null {
-    const [{ length }, { max }] = [this.#record.instances, this.#rules];
+    const { length } = this.#record.instances;
+    const { max } = this.#rules;
     if (isOverBudget) return 'its budget or that of its fleet is exhausted';
     if (length < max) return null;
     return `it has its maximum of ${max}${length > this.#active().length ? ', with those that still drain' : ''}`;

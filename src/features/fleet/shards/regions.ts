@@ -15,7 +15,8 @@ export function shardRegions(shards: readonly ShardAgent[]): [region: string, sh
 /** Throws if a request for a shard in one of `regions`, which have their own databases, would be stored elsewhere. */
 export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]>, regions: readonly string[]): void {
   for (const [type, shards] of byType) {
-    const [unbound, region] = [findUnbound(shards), regions.find((name) => shards.some((one) => placementRegion(one) === name))];
+    const unbound = findUnbound(shards);
+    const region = regions.find((name) => shards.some((one) => placementRegion(one) === name));
     if (unbound !== undefined && region !== undefined)
       throw new InvalidOptionError(
         `the region ${region} has its own database, but its ${type} requests would also be stored outside it, because the shard ${unbound.plan.name} takes those of any region: replace it with a shard that has the same region in "scope" and "placement", or give it another contract`,

@@ -14,7 +14,8 @@ import { Resources, type InvokeHandler, withInstance } from './resources.ts';
 import type { ScalingRules } from './scaling.ts';
 import type { Scaling, ShardAgent } from './types.ts';
 
-const [GROW_AFTER_MS, RETIRE_AFTER_MS] = [2_000, 60_000];
+const GROW_AFTER_MS = 2_000;
+const RETIRE_AFTER_MS = 60_000;
 const REASON_CHARS_MAX = 200;
 
 type ScaledShard = ShardAgent & { readonly scaling: Scaling };

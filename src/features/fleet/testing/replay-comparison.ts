@@ -65,7 +65,8 @@ export class ReplayComparison implements ReplayObserver {
 
   #compareStep(run: ObservedRun, { at, name, isStored }: StartedOperation, fn: Function): void {
     if (!isInspectorAvailable()) return;
-    const [key, site] = [`${run.idempotencyKey} ${at}`, `${run.plan.name} ${sourceText(fn)}`];
+    const key = `${run.idempotencyKey} ${at}`;
+    const site = `${run.plan.name} ${sourceText(fn)}`;
     const samples = this.#samples.get(site) ?? { steps: 0, replays: 0 };
     this.#samples.set(site, samples);
     if (!isStored) {
@@ -119,7 +120,8 @@ function watchContext(run: ObservedRun, ctx: AgentContext): void {
 
 /** Whether both runs had the same code and were given the same, so that they have to do the same. */
 function isComparable(first: ObservedRun, later: ObservedRun): boolean {
-  const [a, b] = [first.payload, later.payload];
+  const a = first.payload;
+  const b = later.payload;
   const sawOtherAttempt = a.attempt !== b.attempt && (first.hasReadAttempt || later.hasReadAttempt);
   return first.handler === later.handler && a.now === b.now && a.repeat === b.repeat && !sawOtherAttempt;
 }

@@ -118,11 +118,13 @@ function createSimulatedFleet(world: World): SimulatedFleet {
       return world.now;
     },
     async send(contract: Contract, given: unknown, key?: string | SendOptions) {
-      const [data, sendOptions] = [contract.parse(given), keyFor(contract, key)];
+      const data = contract.parse(given);
+      const sendOptions = keyFor(contract, key);
       return deliver('send', (client) => client.send(contract, data, sendOptions));
     },
     async call(contract: Contract, given: unknown, key?: string | SendOptions) {
-      const [data, sendOptions] = [contract.parse(given), keyFor(contract, key)];
+      const data = contract.parse(given);
+      const sendOptions = keyFor(contract, key);
       return deliver('call', (client) => client.call(contract, data, sendOptions));
     },
     signal: (id: string, signal: string, data?: unknown, key = newKey(), by?: OnBehalf) =>

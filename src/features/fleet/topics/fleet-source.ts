@@ -45,7 +45,8 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
     next = Math.min(next, Math.max(known, mark.offset));
     if (mark.isInherited && next > known) await session.reportGap(describeInheritedGap(`output ${next}`));
   }
-  const [epoch, start] = [(stored?.epoch ?? 0) + Number(wasReset), mark ?? { offset: next, isInherited: !isNew }];
+  const epoch = (stored?.epoch ?? 0) + Number(wasReset);
+  const start = mark ?? { offset: next, isInherited: !isNew };
   let position: Position = { partition: 0, log: fleet, epoch, next, time: 0, start };
   session.measureLag(async () => Math.max(0, (await range()).last + 1 - position.next));
   while (!signal.aborted) {

@@ -16,7 +16,8 @@ const POLL_MS = 1_000;
 const STALL_MS = 30_000;
 
 export async function readJetStream(source: JetStreamSource, session: SourceSession): Promise<void> {
-  const [{ name, signal, positions }, { subject }] = [session, source];
+  const { name, signal, positions } = session;
+  const { subject } = source;
   const { client, stream } = await connect(source, session);
   const { streams } = client.streams;
   let position = await prepareSource(client.streams, stream, source, session);
@@ -71,7 +72,8 @@ export async function readJetStream(source: JetStreamSource, session: SourceSess
     await catchUp();
     const cancelStallTimer = failIfStalled(session);
     const first = await consumer.next({ expires: POLL_MS });
-    const [batch, more] = [first === null ? [] : [first], Math.min(first?.info.pending ?? 0, moreMax)];
+    const batch = first === null ? [] : [first];
+    const more = Math.min(first?.info.pending ?? 0, moreMax);
     if (more > 0) for await (const one of await consumer.fetch({ max_messages: more, expires: POLL_MS })) batch.push(one);
     cancelStallTimer();
     if (first === null) {

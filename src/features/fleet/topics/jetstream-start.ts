@@ -16,7 +16,8 @@ export async function prepareSource(
   source: JetStreamSource,
   session: SourceSession,
 ): Promise<Position> {
-  const [{ name, positions, reportGap }, { subject, from = 'earliest' }] = [session, source];
+  const { name, positions, reportGap } = session;
+  const { subject, from = 'earliest' } = source;
   const existing = await consumers.info(stream, name).catch((error: unknown) => {
     if ((error as { readonly code?: unknown }).code === CONSUMER_NOT_FOUND) return null;
     throw error;
@@ -24,7 +25,8 @@ export async function prepareSource(
   const info = await streams.info(stream);
   const { first_seq: first, last_seq: last, last_ts: lastTime } = info.state;
   const needsFilter = existing !== null && checkConsumer(existing, info, subject);
-  const [stored, log] = [positions.get(0), logName(info)];
+  const stored = positions.get(0);
+  const log = logName(info);
   let position: Position = { partition: 0, log, epoch: 0, next: 1, time: Math.max(0, Date.parse(lastTime) || 0) };
   if (stored !== undefined && isRecreated(stored, info)) {
     await reportGap(`the stream was deleted and created again at ${info.created}, and is read from its start`);
@@ -129,7 +131,8 @@ async function firstSequenceFrom(
   subject: string,
   time: number,
 ): Promise<number> {
-  let [low, high] = [Math.max(1, state.first_seq), state.last_seq + 1];
+  let low = Math.max(1, state.first_seq);
+  let high = state.last_seq + 1;
   while (low < high) {
     const query = { seq: Math.floor((low + high) / 2), next_by_subj: subject };
     const found = await streams.getMessage(config.name, query);

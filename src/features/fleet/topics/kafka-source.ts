@@ -23,7 +23,8 @@ const RETRY_MS = 1_000;
 /** The broker expires an offset that is not committed again, by default after seven days. */
 const RECOMMIT_MS = 3_600_000;
 /** Bits in the attributes of a record batch. */
-const [LOG_APPEND_TIME, CONTROL_BATCH] = [0x08, 0x20];
+const LOG_APPEND_TIME = 0x08;
+const CONTROL_BATCH = 0x20;
 
 type FetchResponse = Kafka.fetchV17.FetchResponse;
 /** Applies a broker's answer. */
@@ -110,11 +111,13 @@ class KafkaReader {
 
   /** Finds the topic's partitions and their leaders, and gives each partition a position. */
   async #refresh(): Promise<void> {
-    const [{ topic, from }, { positions }] = [this.#source, this.#session];
+    const { topic, from } = this.#source;
+    const { positions } = this.#session;
     const describe = async (client: Kafka.Consumer): Promise<Kafka.ClusterTopicMetadata> =>
       (await client.metadata({ topics: [topic], forceUpdate: true })).topics.get(topic)!;
     const { id: log, partitionsCount: count, partitions } = await describe(this.#lister);
-    const [before, isNew] = [this.#leaders, positions.get(0) === undefined];
+    const before = this.#leaders;
+    const isNew = positions.get(0) === undefined;
     const list = this.#lists(Array.from({ length: count }, (_, partition) => ({ partition })));
     const look = { log, count, isFirstLook: before.length === 0, list };
     const placed = await placePartitions(this.#source, this.#session, this.#group, look);

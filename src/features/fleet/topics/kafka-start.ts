@@ -47,7 +47,8 @@ export async function placePartitions(
   }
   const placed: Position[] = [];
   for (let partition = 0; partition < count; partition++) {
-    const [old, given] = [positions.get(partition), committed.get(partition)];
+    const old = positions.get(partition);
+    const given = committed.get(partition);
     const known = old === undefined || isOther(old.log) ? undefined : old;
     const epoch = (old?.epoch ?? 0) + Number(old !== known);
     const base = { partition, log, epoch, next: known?.next ?? 0, time: known?.time ?? 0 };
@@ -84,7 +85,8 @@ export async function checkPosition(
     const offset = found < 0 ? end : found;
     return { position: { ...settled, next: offset, start: { offset, isInherited: false } } };
   }
-  const [first, end] = [await offsetAt(EARLIEST), await offsetAt(LATEST)];
+  const first = await offsetAt(EARLIEST);
+  const end = await offsetAt(LATEST);
   if (next < first) {
     const gap = `partition ${partition}, offsets ${next} to ${first - 1} were deleted before they were read`;
     return { position: { ...position, next: first }, gap };

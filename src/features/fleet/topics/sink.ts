@@ -45,7 +45,9 @@ export class SinkRunner {
   }
 
   async run(connection: ConnectionContext): Promise<void> {
-    const [sink, { name, signal }, { log }] = [this.#sink, connection, this.#fleet];
+    const sink = this.#sink;
+    const { name, signal } = connection;
+    const { log } = this.#fleet;
     if ('kafka' in sink) this.#partitioner ??= await choosePartitioner(sink, connection);
     let cursor = await log.start(name, undefined);
     const publish = await openPublisher(sink, connection, this.#partitioner);
@@ -66,7 +68,8 @@ export class SinkRunner {
     publish: Publish,
     connection: ConnectionContext,
   ): Promise<void> {
-    const [{ contract }, { name, label }] = [this.#sink, connection];
+    const { contract } = this.#sink;
+    const { name, label } = connection;
     // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink, or in Skein 0.3.0.
     for (const [i, { number, follows = number - 1 }] of page.entries()) {
       const first = (page[i - 1]?.number ?? cursor) + 1;

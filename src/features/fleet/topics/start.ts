@@ -57,7 +57,8 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
   let retryMs = POLL_MS;
   const onHealthy = (): void => {
     if (connector.cause !== null) report(context, 'info', `${connector.label} has recovered`);
-    [connector.cause, retryMs] = [null, POLL_MS];
+    connector.cause = null;
+    retryMs = POLL_MS;
     connector.markProgress();
   };
   const onFailing = (error: unknown): void => {
@@ -90,7 +91,8 @@ async function runSession(
   health: Pick<ConnectionContext, 'onHealthy' | 'onFailing'>,
 ): Promise<void> {
   const { definition, how, stopping } = context;
-  const [{ name }, { label, runner }] = [connector.identity, connector];
+  const { name } = connector.identity;
+  const { label, runner } = connector;
   const ended = new AbortController();
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
   const watch = fleet.isLeader && setInterval(() => fleet.isLeader!() || ended.abort(), POLL_MS);
@@ -138,9 +140,7 @@ function report(context: BackendContext, level: 'info' | 'warn', detail: string)
  */
 function describeError(error: unknown): string {
   if (error instanceof AggregateError && error.errors.length > 0) return describeError(error.errors.at(-1));
-  const [message, cause] = [
-    errorMessage(error),
-    error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '',
-  ];
+  const message = errorMessage(error);
+  const cause = error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '';
   return message.includes(cause) ? message : `${message} (${cause})`;
 }

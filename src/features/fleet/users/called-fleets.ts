@@ -34,7 +34,9 @@ export async function eraseInCalledFleets(
     })) as UserErasure[] | typeof NOT_CALLED;
     if (results === NOT_CALLED) return void notCalled.add(fleet);
     const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
-    const [messages, records, journaled] = [total('messages'), total('records'), total('journaled')];
+    const messages = total('messages');
+    const records = total('records');
+    const journaled = total('journaled');
     const commonMemories = results.flatMap((one) => one.commonMemories);
     called.push({ fleet, commonMemories, messages, records, journaled, entries: total('entries'), memories: total('memories') });
     called.push(...results.flatMap((one) => one.called));

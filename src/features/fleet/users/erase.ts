@@ -129,7 +129,8 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
 }
 
 export async function exportUser(holders: Holders, id: string): Promise<UserExport> {
-  const [requests, user] = [new HolderRequests(), userHash(userKey(id))];
+  const requests = new HolderRequests();
+  const user = userHash(userKey(id));
   const linked = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
   const { subject, gaps } = await addTraces(requests, holders.partitions, linked);
   const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
@@ -190,7 +191,8 @@ export async function performFleetTask(holders: Holders, task: FleetTask, isRunn
 
 /** Whether the fleet has data under the user's id, but no sign that a call from another fleet came under that id. */
 async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise<boolean> {
-  const [requests, { user }] = [new HolderRequests(), erasure];
+  const requests = new HolderRequests();
+  const { user } = erasure;
   const isCalled = ({ traces = NO_TRACES }: Subject): boolean => traces.caller.length > 0;
   const linked = await collectSubject(requests, holders.partitions, erasure, []);
   // Only the history shows the calls that 0.3.0 accepted.

@@ -51,7 +51,7 @@ export class Jobs {
 
 /** The caller's side: fetches all slices of a new job, and parses the answer. */
 export async function runJob<T>(ask: (request: JobRequest) => Promise<unknown>): Promise<T> {
-  for (let [job, text] = [randomUUID(), '']; ;) {
+  for (let job = randomUUID(), text = ''; ;) {
     const slice = (await ask({ job, from: text.length })) as Slice; // oxlint-disable-line no-await-in-loop -- slice by slice
     text += slice.text;
     if (text.length >= slice.length) return JSON.parse(text) as T;

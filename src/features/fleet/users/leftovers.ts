@@ -30,7 +30,8 @@ function removeRequests(folder: string): void {
 
 function removeBackups(home: string): string[] {
   return namesIn(home).flatMap((name) => {
-    const [pid, path] = [/^backup-(\d+)$/.exec(name)?.[1], join(home, name)];
+    const pid = /^backup-(\d+)$/.exec(name)?.[1];
+    const path = join(home, name);
     if (pid === undefined) return [];
     if (readProcessIdentity(Number(pid)) !== null)
       return [`a backup has a copy in ${path}: wait for process ${pid}, or delete the copy if that is not skein backup`];

@@ -34,7 +34,8 @@ export function idsOfContent(content: JournalPartContent): string[] {
     const { element } = content;
     if ('is' in element) return idsOfTransfer(element);
     if (!('table' in element)) return idsIn(String(element['key']));
-    const [table, key] = [String(element['table']), String(element['key'])];
+    const table = String(element['table']);
+    const key = String(element['key']);
     return idsOfRecord({ room: FLOW_ACTOR, table, key, value: JSON.stringify(element['value']) });
   }
   const { input } = content.input;

@@ -129,7 +129,10 @@ class PartitionEraser {
   readonly #unreached = new Set<string>();
 
   constructor(store: ErasableStore, writer: PartitionWriter, subject: Subject, data: UserData) {
-    [this.#store, this.#writer, this.#subject, this.#data] = [store, writer, subject, data];
+    this.#store = store;
+    this.#writer = writer;
+    this.#subject = subject;
+    this.#data = data;
   }
 
   async stop(): Promise<Stopped> {
@@ -269,7 +272,8 @@ class PartitionEraser {
    * agent and ordering key.
    */
   async #eraseStates(): Promise<number> {
-    const [{ user }, states] = [this.#subject, await this.#data.states()];
+    const { user } = this.#subject;
+    const states = await this.#data.states();
     const isOwn = await Promise.all(states.map((state) => this.#data.isOwnState(state)));
     const own = states.filter((_, i) => isOwn[i]);
     for (const { value } of own.flatMap(({ parts }) => parts)) this.#noteBlobs(value);

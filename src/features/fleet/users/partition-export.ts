@@ -46,7 +46,8 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     const { table, key, value } = write;
     if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
     if (table !== STEP_TABLE) return void writes.set(`${table}/${key}`, write);
-    const [[item, index], stored] = [parseStepKey(key), JSON.parse(value) as StepEntry];
+    const [item, index] = parseStepKey(key);
+    const stored = JSON.parse(value) as StepEntry;
     const step = sharedValues.restoreReadably(item, index, stored);
     if (step !== stored) results.set(resultName(item, stored), getField(step, 'value'));
     writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
@@ -122,7 +123,8 @@ function resultName(item: string, step: unknown): string {
 }
 
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {
-  const [states, unreached]: [ExportedRecord[], string[]] = [[], []];
+  const states: ExportedRecord[] = [];
+  const unreached: string[] = [];
   /* oxlint-disable no-await-in-loop -- one at a time */
   for (const state of await data.states()) {
     const { owner, parts } = state;

@@ -68,7 +68,9 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
   // The key of a result starts with its message's id. The other keys start with the agent.
   const byMessage = (table: string, segment: number): Map<string, ExportedRecord[]> =>
     Map.groupBy(records[table] ?? [], ({ key }) => key.split('/')[segment]!);
-  const [steps, chunks, results] = [byMessage('step', 1), byMessage('chunk', 1), byMessage('result', 0)];
+  const steps = byMessage('step', 1);
+  const chunks = byMessage('chunk', 1);
+  const results = byMessage('result', 0);
   // The turns of a chat outlive the history that has their messages. Their streams have both the question and the answer.
   const known = new Set<string>(messages.map(({ id }) => id));
   const turns = [...byMessage('view', 0)].flatMap(([id, views]) => {

@@ -120,7 +120,8 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
   const directory = partitionDirectory(home, fleet, 0);
   const path = join(directory, 'store.db');
   return withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async (closed) => {
-    const [store, writer] = [sqliteErasable(path, closed.store), closedStoreWriter(closed)];
+    const store = sqliteErasable(path, closed.store);
+    const writer = closedStoreWriter(closed);
     const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
     try {
       return await use({

@@ -30,7 +30,9 @@ import type {
 import type { ErasureNote } from './types.ts';
 
 const KEY_FILE = 'user-tokens.key';
-const [KEY_BYTES, SALT_BYTES, TAG_BYTES] = [32, 16, 16];
+const KEY_BYTES = 32;
+const SALT_BYTES = 16;
+const TAG_BYTES = 16;
 const NONCE = Buffer.alloc(12); // constant, because each token has a key of its own
 const TTL_MS = 15 * 60_000;
 const MEMBER_TTL_MS = 86_400_000;

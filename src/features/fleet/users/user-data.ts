@@ -95,7 +95,9 @@ export class UserData {
 
   /** `fields` maps a contract type to the field that names the user. */
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
-    [this.#store, this.#subject, this.#fields] = [store, subject, fields];
+    this.#store = store;
+    this.#subject = subject;
+    this.#fields = fields;
     this.ids = new Set(subject.message);
     const { reader, sender, target } = subject.traces ?? NO_TRACES;
     this.signals = new SignalOwners(subject, fields);

@@ -14,7 +14,8 @@ import type { FlowAgent } from './plan.ts';
 import type { RateAllowance } from './rate.ts';
 
 // The pause before retrying during a halt: each try writes two ledger entries, and a halt may last for days.
-const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
+const HALTED_MS = 500;
+const HALTED_MS_MAX = 5_000;
 
 /**
  * How a run ended, for the circuit breaker. `unclear` does not show whether the agent's dependencies are healthy, as when the
@@ -234,8 +235,13 @@ export class AgentQueue {
    */
   #chooseProbe(hasUntried: boolean): string {
     if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
-    let [best, least] = ['', Infinity];
-    for (const [key, failures] of this.#failures) if (failures <= least) [best, least] = [key, failures];
+    let best = '';
+    let least = Infinity;
+    for (const [key, failures] of this.#failures)
+      if (failures <= least) {
+        best = key;
+        least = failures;
+      }
     return best;
   }
 
@@ -275,7 +281,8 @@ class KeyQueue {
   push(key: string): void {
     const priorities = this.#priorities;
     if (priorities.size === 0) return void this.#keys.push(key);
-    let [low, high] = [this.#head, this.#keys.length];
+    let low = this.#head;
+    let high = this.#keys.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((priorities.get(this.#keys[middle]!) ?? 0) >= (priorities.get(key) ?? 0)) low = middle + 1;

@@ -357,7 +357,10 @@ export class Budgets {
     const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted) ?? null);
     if (until === null) return false;
     // If the previous recheck is already due, forget it, so that the next line sets a new timer.
-    if (this.#recheckAt <= now) [this.#recheckAt, this.#mayHaveFreedBudget] = [Infinity, true];
+    if (this.#recheckAt <= now) {
+      this.#recheckAt = Infinity;
+      this.#mayHaveFreedBudget = true;
+    }
     if (until < this.#recheckAt) out.timer(SHARED_TIMER, (this.#recheckAt = until));
     return true;
   }
@@ -387,7 +390,8 @@ export function budgetStatus(record: Json): BudgetStatus {
  * Whether the budget can cover `wanted`. After subtracting what is used and reserved, something must be left, and at least that.
  */
 export function canAfford(status: BudgetStatus, wanted: Spend): boolean {
-  const [left, needed] = [remainingAmount(status), toAmount(wanted)];
+  const left = remainingAmount(status);
+  const needed = toAmount(wanted);
   return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
 }
 
@@ -398,10 +402,8 @@ export function coversReservations(status: BudgetStatus): boolean {
 }
 
 function remainingAmount({ limit, used, reserved }: BudgetStatus): Amount {
-  const [maximum, taken] = [
-    toAmount({ tokens: Infinity, usd: Infinity, ...limit }),
-    addAmounts(toAmount(used), toAmount(reserved ?? {})),
-  ];
+  const maximum = toAmount({ tokens: Infinity, usd: Infinity, ...limit });
+  const taken = addAmounts(toAmount(used), toAmount(reserved ?? {}));
   return { tokens: maximum.tokens - taken.tokens, nanoUsd: maximum.nanoUsd - taken.nanoUsd };
 }
 
@@ -411,7 +413,9 @@ export function toAmount({ tokens = 0, usd = 0 }: Spend): Amount {
 
 /** Sums the accounts that several partitions keep for one agent, or for the whole fleet, into one account under `limit`. */
 export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, now: Millis): BudgetStatus {
-  let [total, window, reserved] = [ZERO, ZERO, ZERO];
+  let total = ZERO;
+  let window = ZERO;
+  let reserved = ZERO;
   for (const account of accounts) {
     total = addAmounts(total, account.total);
     reserved = addAmounts(reserved, account.reserved ?? ZERO);

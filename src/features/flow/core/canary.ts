@@ -120,7 +120,8 @@ export class Canary {
     if (release.state !== 'trying' || (version !== null && version !== release.edition)) return null;
     const side = version === null ? 'now' : 'next';
     const previous = release[side];
-    const [failed, late] = [Number(ms === null), Number(isFirst && ms !== null && this.#slo !== null && ms > this.#slo)];
+    const failed = Number(ms === null);
+    const late = Number(isFirst && ms !== null && this.#slo !== null && ms > this.#slo);
     const tally: Tally = {
       tried: previous.tried + Number(isFirst),
       failed: previous.failed + (isFirst ? failed : 0),
@@ -181,7 +182,8 @@ export function fleetVerdict(
   { costMax }: CanaryPlan,
   releases: readonly (Release | null)[],
 ): { to: ReleaseDecision; by: string } | null {
-  const [first, known] = [releases[0], releases.filter((one) => one !== null)];
+  const first = releases[0];
+  const known = releases.filter((one) => one !== null);
   const by = /^decided by (.*)$/s.exec(first?.why ?? '')?.[1] ?? BY_PARTITIONS;
   if (by !== BY_PARTITIONS) return { to: first!.state as ReleaseDecision, by };
   const trying = known.filter(({ state }) => state === 'trying');

@@ -75,7 +75,8 @@ export class Erasure {
    */
   #remove(table: string, key: string, context: Context, out: ColdEffects): void {
     const { items, cancellation, recovery, waits } = this.#work;
-    const [item, breaker] = [items.get(key), this.#breakers.get(key)];
+    const item = items.get(key);
+    const breaker = this.#breakers.get(key);
     if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
     else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
     // This only moves the record to `RETAINED_TABLE`, where the eraser finds it next.
@@ -93,7 +94,8 @@ export class Erasure {
   /** Whether the agent's queue (in `lines`) has an unfinished message with this state's ordering key. */
   #isInUse(owner: string): boolean {
     const agent = owner.slice(0, owner.indexOf('/'));
-    const [queue, lane] = [this.#work.lines.get(agent), owner.slice(agent.length + 1)];
+    const queue = this.#work.lines.get(agent);
+    const lane = owner.slice(agent.length + 1);
     if (!lane.startsWith('#')) return queue?.first(lane) !== undefined;
     return queue?.lanes().some((one) => stateOwner(agent, one).owner === owner) === true;
   }

@@ -48,7 +48,9 @@ export class Expiry {
   #since: Millis = Infinity;
 
   constructor(work: Workload, states: States) {
-    [this.#work, this.#states, this.#idleMs] = [work, states, work.options.idleStateMs];
+    this.#work = work;
+    this.#states = states;
+    this.#idleMs = work.options.idleStateMs;
     if (this.#idleMs !== undefined) work.onRemoved = (item, now, out) => this.#recordUse(item, now, out);
   }
 
@@ -142,7 +144,8 @@ export class Expiry {
   }
 
   #recordUse(item: Item, now: Millis, out: ColdEffects): void {
-    const [{ agent, remote }, lane] = [item.record, this.#work.laneFor(item)];
+    const { agent, remote } = item.record;
+    const lane = this.#work.laneFor(item);
     const isStateful = this.#states.isUsedBy(agent) || hasThreads(this.#work.queueFor(item).agent);
     if (remote === undefined && lane !== item.id && isStateful && isExpirable(`${agent}/${lane}`))
       out.put(STATE_USE_TABLE, stateUseKey(`${agent}/${lane}`), now);

@@ -160,7 +160,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
-    const [work, runs] = [this.#work, this.#runs];
+    const work = this.#work;
+    const runs = this.#runs;
     const items: Item[] = [];
     const releases = new Map<string, Release>();
     const rates = new Map<string, Json>();
@@ -332,7 +333,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
    * - otherwise, to start its handler
    */
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
-    const [work, { key, records }] = [this.#work, input];
+    const work = this.#work;
+    const { key, records } = input;
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);

@@ -37,9 +37,11 @@ export function computeAllowance(
   slots: number,
   wanted: Amount = ZERO,
 ): Amount | null {
-  const [limit, committed] = [toAmount(budget), held.reduce(addAmounts, used)];
+  const limit = toAmount(budget);
+  const committed = held.reduce(addAmounts, used);
   const share = (field: keyof Amount, isLimited: boolean): number => {
-    const [left, needed] = [limit[field] - committed[field], Math.max(1, wanted[field])];
+    const left = limit[field] - committed[field];
+    const needed = Math.max(1, wanted[field]);
     return isLimited ? (left < needed ? 0 : Math.max(needed, Math.floor(left / slots))) : UNLIMITED;
   };
   const allowance = { tokens: share('tokens', budget.tokens !== undefined), nanoUsd: share('nanoUsd', budget.usd !== undefined) };

@@ -283,7 +283,8 @@ export class KeyLimits {
    * reset.
    */
   #renewBudget(name: string, now: Millis, out: Effects): Millis {
-    const [group, budget] = [this.#getOrCreateGroup(name), this.#limitsForGroup(name)?.budget];
+    const group = this.#getOrCreateGroup(name);
+    const budget = this.#limitsForGroup(name)?.budget;
     if (group.account === null) return Infinity;
     const renewal = budget === undefined ? now : renewsAt(group.account, budget);
     if (renewal > now) return renewal;

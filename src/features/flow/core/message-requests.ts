@@ -188,7 +188,8 @@ export class MessageRequests {
     const { waits, items } = this.#work;
     const wait = waits.of(answer.key).find(({ search }) => search?.token === answer.token);
     if (wait === undefined) return; // another partition has answered, or the sender has ended
-    const [item, search] = [items.get(answer.key)!, wait.search!];
+    const item = items.get(answer.key)!;
+    const search = wait.search!;
     waits.remove(item.key, wait, out);
     if (answer.id !== undefined || (search.pending === 1 && search.rest.length === 0))
       this.#conclude(item, wait, wait.request as Delivery, answer, from, context, out);

@@ -211,7 +211,8 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
   }
   for (const type of known.keys()) {
-    const [producers, receivers] = [partiesWith('says', type), partiesWith('takes', type)];
+    const producers = partiesWith('says', type);
+    const receivers = partiesWith('takes', type);
     const isFlowInput = producers === 'the flow';
     if (receivers === '')
       problems.push(

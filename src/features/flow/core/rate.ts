@@ -29,7 +29,8 @@ export class RateAllowance {
 
   /** `stored` is an earlier result of `record`, or undefined. */
   constructor(limit: RateLimit, now: Millis, stored: Json | undefined) {
-    const [{ max, perMs }, burst] = [limit, burstSize(limit)];
+    const { max, perMs } = limit;
+    const burst = burstSize(limit);
     const { at, left } = (stored ?? { at: now, left: burst }) as { readonly at: Millis; readonly left: number };
     this.#origin = Math.min(at, now);
     this.#table = new GcraTable(1, [{ count: max, perMs, burst }], this.#origin);

@@ -154,7 +154,8 @@ export class Recovery {
   }
 
   retain(item: Item, fields: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
-    const [{ key, record }, owner] = [item, this.callerKey(item)];
+    const { key, record } = item;
+    const owner = this.callerKey(item);
     this.retained.put(key, { ...fields, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
   }
 

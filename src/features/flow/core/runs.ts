@@ -357,7 +357,8 @@ export class HandlerRuns {
     const item = work.items.get(key);
     if (item === undefined) assert(false, `${key} ended but was never started`);
     const { agent, breaker } = work.queueFor(item);
-    const [wasOpen, attempt] = [breaker.isOpen, item.failures + 1];
+    const wasOpen = breaker.isOpen;
+    const attempt = item.failures + 1;
     this.budgets.release(key, undefined, out);
     this.#applyOutcome(item, outcome, context, out);
     this.reserveForCalls(item, out);
@@ -508,7 +509,8 @@ export class HandlerRuns {
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
-    const [spent, wanted] = [item.record.spentUsd ?? 0, report.reserve?.usd ?? 0];
+    const spent = item.record.spentUsd ?? 0;
+    const wanted = report.reserve?.usd ?? 0;
     if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
     const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
     this.#releaseReservation(item, report.at, out);

@@ -71,7 +71,8 @@ export class SharedValues {
     for (const index of this.#unsearched.splice(0)) this.#addSources(index, this.#results.get(index)!);
     if (this.#sources.size === 0) return result;
     const references: Reference[] = [];
-    let [text, copied] = ['', 0];
+    let text = '';
+    let copied = 0;
     for (const [start, end] of largeValues(result)) {
       const source = start < copied ? undefined : this.#sources.get(result.slice(start, end));
       if (source === undefined) continue;
@@ -91,7 +92,8 @@ export class SharedValues {
   }
 
   #expand({ [SHARED_FIELD]: references, text }: SharedResult, missing?: string): string | undefined {
-    let [whole, copied] = ['', 0];
+    let whole = '';
+    let copied = 0;
     for (const [at, index, chars, start, end] of references) {
       const source = this.#results.get(index);
       const value = source?.length === chars ? source.slice(start, end) : missing;

@@ -72,7 +72,8 @@ export class Spending {
     if (Math.floor(now / DAY_MS) !== this.#day || this.#count >= BATCH_RECORDS_MAX) this.#startBatch(now, out);
     const amounts = { tokens, nanoUsd, estimatedNanoUsd: isEstimate === true ? nanoUsd : 0, unpricedTokens, unknownAttempts };
     for (const owner of user === undefined ? [undefined] : [undefined, user]) {
-      const [entries, group] = [owner === undefined ? this.#totals : this.#byUser, JSON.stringify([agent, model, owner])];
+      const entries = owner === undefined ? this.#totals : this.#byUser;
+      const group = JSON.stringify([agent, model, owner]);
       const entry: BatchEntry = entries.get(group) ?? {
         key: `${this.#prefix}${owner === undefined ? '' : `${userHash(owner)}/`}${this.#head!.batch}.${(this.#count += 1)}`,
         record: { agent, ...(model && { model }), ...(owner !== undefined && { user: owner }), at: now, tokens: 0, nanoUsd: 0 },
@@ -94,7 +95,8 @@ export class Spending {
   #startBatch(now: Millis, out: Effects): void {
     const { tokens, nanoUsd } = this.spentBefore();
     this.#head = { since: now, hasEarlier: tokens + nanoUsd > 0, ...this.#head, batch: (this.#head?.batch ?? 0) + 1 };
-    [this.#day, this.#prefix] = [Math.floor(now / DAY_MS), dayPrefix(now)];
+    this.#prefix = dayPrefix(now);
+    this.#day = Math.floor(now / DAY_MS);
     this.#count = 0;
     this.#totals.clear();
     this.#byUser.clear();

@@ -192,7 +192,8 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
     };
   });
   const open = [...queues.values()].reduce((sum, { size }) => sum + size, 0);
-  const [heldToolCalls, heldOutputs] = [approvals.get(TOOL_AGENT), approvals.get(OUTPUT_AGENT)];
+  const heldToolCalls = approvals.get(TOOL_AGENT);
+  const heldOutputs = approvals.get(OUTPUT_AGENT);
   const held = { ...(heldToolCalls && { heldToolCalls }), ...(heldOutputs && { heldOutputs }) };
   return {
     open,

@@ -144,14 +144,16 @@ export class StepLog {
   }
 
   #retry({ from, earlierSalt }: Extract<StepEntry, { is: 'resumed' }>): void {
-    [this.unknownStep, this.#candidates] = [null, []];
+    this.unknownStep = null;
+    this.#candidates = [];
     if (from === undefined) return;
     const entries = this.#entries ?? [];
     const matches = this.#findStep(entries, from);
     const rewind = matches.length === 1 ? planRewind(entries, entries.indexOf(matches[0]!)) : undefined;
     this.#rewinds.push({ earlierSalt, isIndependent: rewind?.isIndependent ?? (() => true) });
     if (rewind !== undefined) return this.#reload(rewind.kept);
-    [this.unknownStep, this.#candidates] = [from, matches.map(({ at }) => `#${at + 1}`)];
+    this.#candidates = matches.map(({ at }) => `#${at + 1}`);
+    this.unknownStep = from;
   }
 
   /**

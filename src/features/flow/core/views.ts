@@ -95,7 +95,8 @@ export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Ef
 /** Replaces the attributes of an item that has a view. */
 export function setAttributes({ key, record }: Item, attributes: Attributes, out: Effects): void {
   const view = record.view!;
-  const [before, after] = [indexKeys(key, view), indexKeys(key, { ...view, attributes })];
+  const before = indexKeys(key, view);
+  const after = indexKeys(key, { ...view, attributes });
   for (const one of before) if (!after.includes(one)) out.put(ATTRIBUTE_TABLE, one, null);
   for (const one of after) if (!before.includes(one)) out.put(ATTRIBUTE_TABLE, one, true);
   view.attributes = attributes;

@@ -320,7 +320,8 @@ export class Waits {
     const split = timer.lastIndexOf('/');
     const key = timer.slice(WAIT_TIMER.length, split);
     const at = Number(timer.slice(split + 1));
-    const [item, wait] = [this.#items.get(key), this.#waits.get(key)?.find((one) => one.at === at)];
+    const item = this.#items.get(key);
+    const wait = this.#waits.get(key)?.find((one) => one.at === at);
     if (item === undefined || wait === undefined) return null;
     if (wait.isDate === true && wait.until! + this.clockOffset > now) {
       this.#setTimer(key, wait, out);

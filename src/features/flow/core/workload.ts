@@ -221,7 +221,8 @@ export class Workload implements Lifecycle {
       if (record.unsent === true) this.readMessage(item, out);
       if (record.delayed !== undefined) this.delays.restore(item, out);
       if (!isQueued(item)) continue;
-      const [queue, lane] = [this.queueFor(item), this.laneFor(item)];
+      const queue = this.queueFor(item);
+      const lane = this.laneFor(item);
       const isFirst = queue.first(lane) === undefined;
       queue.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
       if (record.running) continue;

@@ -76,7 +76,8 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
  * to a socket costs far more than producing an event.
  */
 function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
-  let [text, isLast] = ['', false];
+  let text = '';
+  let isLast = false;
   let next: Promise<void> | null = null;
   const readAhead = (): Promise<void> => {
     next = batches.next().then(({ done, value }) => {

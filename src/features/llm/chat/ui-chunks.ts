@@ -88,8 +88,11 @@ export class UiChunks {
     const before = this.#endBlock();
     this.#hasContent = type !== 'start-step';
     if (type === 'start-step') {
-      const [isRepeated, previous] = [this.#isReset, this.#stepPart];
-      [this.#isReset, this.#stepPart, this.#denials] = [false, part, []];
+      const isRepeated = this.#isReset;
+      const previous = this.#stepPart;
+      this.#isReset = false;
+      this.#stepPart = part;
+      this.#denials = [];
       if (isRepeated) return before;
       if (previous !== null) before.push({ type: 'finish-step' });
       if (previous !== null) this.#finishedParts.add(previous);
@@ -122,7 +125,8 @@ export class UiChunks {
   discard(part: number | null): UiChunk[] | null {
     if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
     if (part !== this.#stepPart) return [];
-    [this.#block, this.#isReset] = [null, true];
+    this.#block = null;
+    this.#isReset = true;
     this.#openCalls.clear();
     this.#clientCalls.clear();
     if (!this.#hasContent) return [];

@@ -49,7 +49,8 @@ export function agentWrapper(scope: RunScope, wrapping: Wrapping): (agent: AnyAg
 export function wrapRunner(scope: RunScope, given: Runner, agent: AnyAgent, wrap: WrapModel, config: object = {}): Runner {
   const { getDefaultModel, Runner } = sdk();
   // The runner of `asTool` inherits the wrapped provider and model of the outer run.
-  const [model, provider] = [unwrap(given.config.model), unwrap(given.config.modelProvider)];
+  const model = unwrap(given.config.model);
+  const provider = unwrap(given.config.modelProvider);
   const getModel = async (name?: string): Promise<Model> => {
     const found = await provider.getModel(name);
     return wrap({ model: found, name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name) });

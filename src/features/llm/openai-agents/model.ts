@@ -79,7 +79,8 @@ export function durableModel(scope: RunScope, named: NamedModel, before: () => P
     try {
       const stored = await callModel(scope, named, request, undefined, run);
       if (stored.conversationId !== undefined && stored.conversationId !== conversationId) throw changedConversation();
-      [scope.answerPart, scope.modelFailure] = [stored.part, undefined];
+      scope.answerPart = stored.part;
+      scope.modelFailure = undefined;
       return stored;
     } catch (error) {
       scope.modelFailure = { error };

@@ -159,7 +159,8 @@ function hashInstanceId(id: string): string {
  * agent's scope becomes that agent's memory of the user, also if it is named in full.
  */
 export function resolveScopeName(scope: string, requester: Requester): string {
-  const [name, user] = [expandShorthand(scope, requester), requestingUser(requester)];
+  const name = expandShorthand(scope, requester);
+  const user = requestingUser(requester);
   return user !== null && name.startsWith('agent/') ? userAgentScope(user, baseScopeName(name).slice('agent/'.length)) : name;
 }
 

@@ -60,7 +60,8 @@ export function sortedRecords(scope: Scope): readonly LocalDot[] {
     // map `log.early`, which has those before and after the array's range.
     const early = [...log.early].filter(([, record]) => isLive(record)).map(([sequence]) => sequence);
     const dense = log.records.flatMap((record, i) => (isLive(record) ? [log.base + i] : []));
-    const [older, later] = [early.filter((each) => each < log.base), early.filter((each) => each >= log.base)];
+    const older = early.filter((each) => each < log.base);
+    const later = early.filter((each) => each >= log.base);
     const byNumber = (a: number, b: number): number => a - b;
     for (const sequence of [...older.toSorted(byNumber), ...dense, ...later.toSorted(byNumber)]) {
       sorted.push(makeDot(log.index, sequence));
@@ -106,7 +107,10 @@ export function encodeCheckpoint({ frontier: at, root, records, author, signatur
 /** Returns null if the bytes are not a well-formed checkpoint. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint | null {
   const reader = new ByteReader(bytes.slice());
-  const [at, root, author, signature] = [reader.raw(32), reader.raw(32), reader.raw(AUTHOR_BYTES), reader.raw(64)];
+  const at = reader.raw(32);
+  const root = reader.raw(32);
+  const author = reader.raw(AUTHOR_BYTES);
+  const signature = reader.raw(64);
   const records = reader.varint();
   return reader.failed || reader.at !== reader.end ? null : { frontier: at, root, author, signature, records };
 }

@@ -32,7 +32,8 @@ export function byKey(a: KeyedValue, b: KeyedValue): number {
 
 /** Binary search for the first row whose key satisfies the predicate. Returns `rows.length` if none does. */
 function firstWhere(rows: readonly KeyedValue[], predicate: (key: string) => boolean): number {
-  let [from, to] = [0, rows.length];
+  let from = 0;
+  let to = rows.length;
   while (from < to) {
     const middle = (from + to) >>> 1;
     if (predicate(rows[middle]!.key)) to = middle;

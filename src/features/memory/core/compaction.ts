@@ -311,7 +311,8 @@ export function restoreCompactedLog(reader: ByteReader, scope: Scope): Log | nul
 /** Decodes a compacted prefix, or returns null if it is malformed for this scope. The rows share the reader's buffer. */
 export function parseCompactedLog(input: ByteReader, { keys }: Scope): CompactedLog | null {
   const author = input.raw(AUTHOR_BYTES).slice();
-  const [epoch, base] = [input.varint(), input.varint()];
+  const epoch = input.varint();
+  const base = input.varint();
   const chain = input.raw(32).slice();
   const signature = input.raw(SIGNATURE_BYTES).slice();
   const referencedLogCount = input.varint();
@@ -330,13 +331,11 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
     const delta = input.varint();
     sequence += delta;
     if ((rows.length > 0 && delta === 0) || sequence >= base) return null;
-    const [mask, ms, count, low, high] = [
-      input.varint() >>> 0,
-      input.varint(),
-      input.varint(),
-      input.varint() | 0,
-      input.varint() | 0,
-    ];
+    const mask = input.varint() >>> 0;
+    const ms = input.varint();
+    const count = input.varint();
+    const low = input.varint() | 0;
+    const high = input.varint() | 0;
     const stripped = input.byte() === 1;
     const bytes = input.raw(input.varint());
     const reader = new ByteReader(bytes);

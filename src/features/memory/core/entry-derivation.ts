@@ -287,7 +287,8 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
   const others = answers.filter((each) => each !== best);
   const combined = others.length === 0 ? best.text : combinedText(chosen, answers, best);
   const text = combined ?? best.text;
-  let [oldest, newest] = [Infinity, 0];
+  let oldest = Infinity;
+  let newest = 0;
   for (const { items } of view.fields.values()) {
     for (const { log, sequence } of items) {
       const { ms } = log.stamp(sequence);
@@ -471,7 +472,8 @@ function readEvents(view: RecordView): readonly memory.EpisodeEvent[] {
 
 /** Returns as many of the latest events as fit. The log keeps all of them. */
 function latestEvents(events: readonly memory.EpisodeEvent[], charsMax: number): readonly memory.EpisodeEvent[] {
-  let [from, left] = [events.length, charsMax];
+  let from = events.length;
+  let left = charsMax;
   while (from > 0 && (left -= canonicalJson({ ...events[from - 1]! }).length + 1) >= 0) from -= 1;
   return events.slice(from);
 }

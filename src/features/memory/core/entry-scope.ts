@@ -264,7 +264,8 @@ export class EntryScope {
   wasCreatedBy(id: string, author: string): boolean {
     const dot = parseEntryId(this.scope, id);
     if (dot === null) return false;
-    const [log, sequence] = [this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!, dot % DOTS_PER_LOG];
+    const log = this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
+    const sequence = dot % DOTS_PER_LOG;
     if (sequence >= log.length || this.#rules.speaker(log.name.author, author) !== author) return false;
     // Compaction has dropped the creating operation, so its author field cannot be checked.
     if (log.row(sequence) === -1) return true;

@@ -101,7 +101,8 @@ export class FactPeriods {
         statements.map((one) => (this.#replacedAt(one.id, one.owner) <= (one.date ?? -1) ? { ...one, succession: false } : one)),
       );
       for (const id of [...before.keys(), ...series.periods.keys()]) {
-        const [old, current] = [before.get(id), series.periods.get(id)];
+        const old = before.get(id);
+        const current = series.periods.get(id);
         if (old?.from !== current?.from || old?.to !== current?.to) this.#changed.add(id);
       }
     }

@@ -26,7 +26,8 @@ export function datedValues(facts: readonly memory.EngramRecord[]): readonly Dat
  */
 export function withDerivedEnd(starts: readonly DatedValue[], fact: memory.EngramRecord): memory.EngramRecord {
   if (starts.length === 0 || fact.validTo !== null) return fact;
-  const [since, series] = [fact.validFrom ?? fact.at, seriesKey(fact)];
+  const since = fact.validFrom ?? fact.at;
+  const series = seriesKey(fact);
   const later = starts.filter((one) => one.from > since && one.object !== fact.object && one.series === series);
   return later.length === 0 ? fact : { ...fact, validTo: Math.min(...later.map(({ from }) => from)) - 1 };
 }

@@ -235,8 +235,10 @@ export class Federations implements MemoryPart {
       };
       this.#federations.set(id, federation);
       const content = parseObject(text);
-      if (relation === RULES && content !== null) [federation.rules, federation.rulesId] = [content as Rules, entryId];
-      else if (relation === MEMBER && content !== null)
+      if (relation === RULES && content !== null) {
+        federation.rules = content as Rules;
+        federation.rulesId = entryId;
+      } else if (relation === MEMBER && content !== null)
         federation.standings.set(subject, { id: entryId, standing: content as MembershipStatus });
       turn?.out.timer(`${this.name}/${id}`, turn.now);
       if (this.#isFounderHost(id)) ledHere.add(id);

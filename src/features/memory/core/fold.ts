@@ -368,7 +368,8 @@ export class Fold {
   #digest(record: LiveRecord): void {
     const { logs, salt } = this.#rules;
     const { live } = record;
-    let [low, high] = [0, 0];
+    let low = 0;
+    let high = 0;
     for (let i = 0; i < live.length; i += 2) {
       const dot = live[i]!;
       const mask = live[i + 1]! | 0;
@@ -384,7 +385,8 @@ export class Fold {
 }
 
 function haveSameDigest(a: LiveRecord | null, b: LiveRecord | null): boolean {
-  const [before, after] = [a?.live.length ?? 0, b?.live.length ?? 0];
+  const before = a?.live.length ?? 0;
+  const after = b?.live.length ?? 0;
   return before === after && (before === 0 || (a!.low === b!.low && a!.high === b!.high));
 }
 

@@ -101,7 +101,9 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
   const writer = new ByteWriter();
   const operation = new OperationReader();
   const stripped: number[] = [];
-  let [chain, before, nextLogNumber] = [first, log.stamp(-1), 1];
+  let chain = first;
+  let before = log.stamp(-1);
+  let nextLogNumber = 1;
   for (let sequence = at; sequence < log.signed; sequence++) {
     log.read(sequence, operation);
     const { creates, recordLog, recordSeq, creationMask: mask, supersedes, sources, changes } = operation;
@@ -116,7 +118,8 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
       fields: [...operation.fields.subarray(0, changes)],
       actions: [...operation.actions.subarray(0, changes)],
     };
-    const [start, stamp] = [writer.at, log.stamp(sequence)];
+    const start = writer.at;
+    const stamp = log.stamp(sequence);
     // A header spells out a log's full name the first time that it refers to that log, and uses only the number afterwards.
     const firstMention = (number: number): LogName | null =>
       number < nextLogNumber ? null : others[(nextLogNumber += 1) - 2]!.name;

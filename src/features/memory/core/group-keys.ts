@@ -84,7 +84,10 @@ let slabUsed = 0;
  */
 function allocatePlaintext(bytes: number): Uint8Array | undefined {
   if (bytes < 0 || bytes > SLAB_BYTES / 8) return undefined;
-  if (slabUsed + bytes > slab.length) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
+  if (slabUsed + bytes > slab.length) {
+    slab = new Uint8Array(SLAB_BYTES);
+    slabUsed = 0;
+  }
   slabUsed += bytes;
   return slab.subarray(slabUsed - bytes, slabUsed);
 }
@@ -157,7 +160,8 @@ export class KeyBoxes {
   }
 
   open(federation: string, { number, from, box }: BoxedKey): Uint8Array | null {
-    const [shared, bytes] = [this.#sharedWith(from), fromBase64(box)];
+    const shared = this.#sharedWith(from);
+    const bytes = fromBase64(box);
     if (shared === null || bytes === null) return null;
     return this.#crypto.unseal(shared, this.#nonce(federation, number, this.publicKey), bytes);
   }

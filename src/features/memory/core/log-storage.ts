@@ -141,7 +141,8 @@ export class ScopeLogs {
         else if (!key.endsWith('.00')) parts.push(bytes);
         else {
           loadSegment();
-          [firstKey, parts] = [key, [bytes]];
+          firstKey = key;
+          parts = [bytes];
         }
       }
       loadSegment();
@@ -199,11 +200,13 @@ export class ScopeLogs {
     if (log.signed === from) return;
     // Find the trailing chunks to merge with the new operations. The first `keptCount` chunks stay as they are. A merge at one
     // level can complete the next level, like a carry in addition.
-    let [keptCount, level] = [chunks.length, 0];
+    let keptCount = chunks.length;
+    let level = 0;
     for (let candidateLevel = 0; candidateLevel < LEVELS; candidateLevel++) {
       const start = chunks.findLastIndex((chunk) => chunk.level > candidateLevel) + 1;
       if (keptCount - start + 1 < MERGE_FACTOR) break;
-      [keptCount, level] = [start, candidateLevel + 1];
+      keptCount = start;
+      level = candidateLevel + 1;
     }
     for (const chunk of chunks.splice(keptCount)) {
       for (let part = 0; part < chunk.parts; part++) put(this.#chunkPartKey(log, chunk, part), null);

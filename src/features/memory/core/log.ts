@@ -196,7 +196,8 @@ export class Log implements FoldedLog {
   row(sequence: number): number {
     const { base, kept } = this;
     if (sequence >= base) return sequence - base + kept.length;
-    let [from, to] = [0, kept.length];
+    let from = 0;
+    let to = kept.length;
     while (from < to) {
       const middle = (from + to) >>> 1;
       if (kept[middle]! < sequence) from = middle + 1;
@@ -455,7 +456,8 @@ export class Log implements FoldedLog {
     assert(at <= this.folded, 'a log is cut behind what is folded');
     const hashes = new Map([...bare].flatMap((each) => (this.stripped.has(each) ? [] : [[each, this.payloadHash(each)]])));
     const rows = [...kept].map((sequence) => this.row(sequence));
-    const [from, to] = [this.row(at), this.row(this.length)];
+    const from = this.row(at);
+    const to = this.row(this.length);
     const starts = rows.map((row) => this.starts[row]!);
     const ends = rows.map((row) => this.starts[row + 1]!);
     const size = ends.reduce((sum, end, i) => sum + end - starts[i]!, 0);
@@ -605,7 +607,8 @@ export class Log implements FoldedLog {
 
 /** Returns the index of the first mark that covers more than `length` operations. */
 function firstAfter(marks: readonly SignedHead[], length: number): number {
-  let [from, to] = [0, marks.length];
+  let from = 0;
+  let to = marks.length;
   while (from < to) {
     const middle = (from + to) >>> 1;
     if (marks[middle]!.length > length) to = middle;

@@ -44,7 +44,11 @@ export type Kind = (typeof KINDS)[number];
 export const ACTIONS = { set: 0, add: 1, remove: 2, count: 3, delete: 4 } as const;
 const ACTION_MAX = 4;
 
-const [CREATES, MS, COUNT, SOURCES, ENCRYPTED] = [8, 16, 32, 64, 128];
+const CREATES = 8;
+const MS = 16;
+const COUNT = 32;
+const SOURCES = 64;
+const ENCRYPTED = 128;
 const ENCRYPTED_BYTES_MIN = 18; // a key number, an authentication tag and one value
 
 /** Identifies a log within a scope. An author starts a new log, with a new `epoch`, each time it opens the scope. */

@@ -362,7 +362,8 @@ export class PeerSync implements MemoryPart {
     const key = `${peer} ${scope}`;
     const compacted = this.#snapshotCounts.get(key);
     this.#snapshotCounts.delete(key);
-    const [received, sent] = [result.received + (compacted?.received ?? 0), result.sent + (compacted?.sent ?? 0)];
+    const received = result.received + (compacted?.received ?? 0);
+    const sent = result.sent + (compacted?.sent ?? 0);
     const known = this.#peers.get(key);
     const equal = outcome === 'clean' || outcome === 'merged';
     const traffic = this.#traffic.get(peer);

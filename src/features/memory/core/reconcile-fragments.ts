@@ -30,7 +30,9 @@ export class Reassembly {
    * Adds a fragment. Returns the request once it is complete, otherwise null. A malformed fragment marks the reader as failed.
    */
   add(reader: ByteReader): Uint8Array | null {
-    const [id, length, number] = [reader.varint(), reader.varint(), reader.varint()];
+    const id = reader.varint();
+    const length = reader.varint();
+    const number = reader.varint();
     const bytes = reader.rest();
     const expected = Math.min(FRAGMENT_BYTES, length - number * FRAGMENT_BYTES);
     if (length > REQUEST_BYTES_MAX || expected <= 0 || bytes.length !== expected) reader.fail();

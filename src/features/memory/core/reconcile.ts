@@ -116,7 +116,8 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
   const missing: { readonly low: number; readonly high: number; readonly length: number; readonly frozen: boolean }[] = [];
   const listed = new Set<Log>();
   let bytesLeft = Math.min(bytesMax, DELTA_BYTES_MAX);
-  let [more, needsSnapshot] = [false, false];
+  let more = false;
+  let needsSnapshot = false;
   const send = (log: Log, from: number): void => {
     needsSnapshot ||= from < log.base;
     if (bytesLeft <= 0) {
@@ -188,7 +189,9 @@ export function missingPayloads(scope: Scope): Uint8Array | null {
 function answerPayloadRequest(scope: Scope, request: ByteReader): SyncReply {
   const writer = new ByteWriter();
   writer.byte(PAYLOADS);
-  let [last, log, sequence]: [Log | null, Log | null, number] = [null, null, 0];
+  let last: Log | null = null;
+  let log: Log | null = null;
+  let sequence: number = 0;
   while (request.at < request.end && writer.at < PAYLOADS_BYTES) {
     [log, sequence] = readPosition(scope, log, request);
     if (request.failed) return { ok: false, reason: 'bytes' };
@@ -203,7 +206,8 @@ function answerPayloadRequest(scope: Scope, request: ByteReader): SyncReply {
 
 function applyPayloads(scope: Scope, from: ByteReader, now: number): DeltaResult {
   let added = 0;
-  let [log, sequence]: [Log | null, number] = [null, 0];
+  let log: Log | null = null;
+  let sequence: number = 0;
   while (from.at < from.end) {
     [log, sequence] = readPosition(scope, log, from);
     const bytes = from.raw(from.varint());
@@ -226,7 +230,8 @@ function readPosition(scope: Scope, last: Log | null, from: ByteReader): [Log | 
   const position = from.varint();
   const sequence = Math.floor(position / 2);
   if (position % 2 === 0) return [last, sequence];
-  const [low, high] = [readInt32(from), readInt32(from)];
+  const low = readInt32(from);
+  const high = readInt32(from);
   return [scope.logsTagged(low).find((each) => each.high === high) ?? null, sequence];
 }
 
@@ -255,7 +260,8 @@ const NO_LIMITS: DeltaLimits = { segments: Infinity, operations: Infinity };
 export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits: DeltaLimits = NO_LIMITS): DeltaResult {
   const from = new ByteReader(delta);
   const refused: { log: LogName; reason: LogRefusal | 'not-admitted' }[] = [];
-  let [added, forked] = [0, false];
+  let added = 0;
+  let forked = false;
   const malformed = { added, forked, refused, bytes: true };
   const version = from.byte();
   if (version === PAYLOADS) return applyPayloads(scope, from, now);
@@ -294,10 +300,13 @@ export function splitDelta(
   const from = new ByteReader(delta, 1);
   const proofs = Array.from({ length: from.varint() }, () => from.raw(from.varint()));
   const pieces: Uint8Array[] = [];
-  let [segments, bytes, operations] = [[] as Segment[], 0, 0];
+  let segments: Segment[] = [];
+  let bytes = 0;
+  let operations = 0;
   const endPiece = (): void => {
     pieces.push(writeDelta(proofs.splice(0), segments));
-    [segments, bytes] = [[], 0];
+    segments = [];
+    bytes = 0;
   };
   for (let left = from.varint(); left > 0; left--) {
     const segment = readSegment(from)!;
@@ -430,7 +439,9 @@ function readWants(bytes: Uint8Array): Wants | null {
   if (flags > ALL || count > from.end - from.at) return null;
   const entries: Wants['entries'][number][] = [];
   for (let i = 0; i < count && !from.failed; i++) {
-    const [low, high, length] = [readInt32(from), readInt32(from), from.varint()];
+    const low = readInt32(from);
+    const high = readInt32(from);
+    const length = from.varint();
     const head = flags === ALL ? readInt32(from) : null;
     entries.push({ low, high, length: Math.floor(length / 2), frozen: length % 2 === 1, head });
   }

@@ -69,8 +69,10 @@ export function checkRecords(
 ): RecordsChecked {
   const tables = groupBy(records, ({ table }) => table);
   const read = <T>(table: string): Map<string, T> => new Map(tables.get(table)?.map(({ key, value }) => [key, value as T]));
-  const [allSettings, summaries] = [read<ScopeSettings>('scope'), read<ScopeSummary>(SUMMARY_TABLE)];
-  const [marks, generations] = [read<Json>(BACKLOG_MARK_TABLE), read<number>(GENERATION_TABLE)];
+  const allSettings = read<ScopeSettings>('scope');
+  const summaries = read<ScopeSummary>(SUMMARY_TABLE);
+  const marks = read<Json>(BACKLOG_MARK_TABLE);
+  const generations = read<number>(GENERATION_TABLE);
   const entries = read<memory.EngramRecord>(memory.ENGRAM_TABLE);
   const keyEntries = [...entries.values()].filter(({ relation }) => relation === GROUP_KEY);
   const replaced = new Set([...entries.values()].flatMap((entry) => replacedIds(entry)));
@@ -79,7 +81,8 @@ export function checkRecords(
   const findings: string[] = [];
   const erased: string[] = [];
   const rebuilding = new Set<string>();
-  let [memories, pending] = [0, 0];
+  let memories = 0;
+  let pending = 0;
 
   for (const name of names) {
     const settings = allSettings.get(baseScopeName(name)) ?? DEFAULT_SCOPE_SETTINGS;
@@ -98,12 +101,14 @@ export function checkRecords(
 
     for (const id of erasedIds(scope)) erased.push(id);
 
-    const [mark, backlog] = [marks.get(storageKey), new Backlog()];
+    const mark = marks.get(storageKey);
+    const backlog = new Backlog();
     if (mark !== undefined) backlog.restore(mark, scope);
     if (mark === 'all') rebuilding.add(name);
     for (const record of scope.fold.records()) {
       const id = formatEntryId(scope, record);
-      const [stored, derived] = [entries.get(id), deriveEntry(scope, record, () => 'fork', RULES)];
+      const stored = entries.get(id);
+      const derived = deriveEntry(scope, record, () => 'fork', RULES);
       entries.delete(id);
       if (backlog.has(record)) pending += 1;
       else if (derived === null) {
@@ -170,7 +175,8 @@ function groupKeys(
   primitives: Crypto,
   boxes: KeyBoxes | null,
 ): GroupKeys {
-  const [keys, federation] = [new GroupKeys(primitives), baseScopeName(name).slice('collective/'.length)];
+  const keys = new GroupKeys(primitives);
+  const federation = baseScopeName(name).slice('collective/'.length);
   for (const { scope, text } of keyEntries) {
     const boxed = scope === `control/${federation}` ? readBoxed(text) : null;
     const key = boxed && boxes?.open(federation, boxed);

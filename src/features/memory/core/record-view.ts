@@ -103,7 +103,9 @@ export function buildRecordView(
   folds: ReadonlyMap<string, CustomFold>,
 ): RecordView | null {
   const byField = new Map<number, LiveItem[]>();
-  let [written, deleted, archived] = [false, false, false];
+  let written = false;
+  let deleted = false;
+  let archived = false;
   for (const each of items) {
     const { field, action } = each;
     if (field === FIELD_DELETED) deleted ||= action === ACTIONS.delete;

@@ -95,7 +95,8 @@ function* positions(text: string, part: string): Iterable<number> {
 }
 
 function replaceSpans(text: string, spans: readonly Span[], marker: string): string {
-  let [out, at] = ['', 0];
+  let out = '';
+  let at = 0;
   for (const [start, end] of spans) {
     if (start >= at) out += text.slice(at, start) + marker;
     at = Math.max(at, end);

@@ -27,7 +27,8 @@ const SEGMENT_BYTES = 131_072;
 const BATCH_BYTES = 4_194_304;
 const AUTHORS_MAX = 900; // a scope's list of authors is passed on to peers, in a message that allows 1,000
 /** The cost of a step, in units of one applied operation. */
-const [ROW_COST, RECORD_COST] = [20, 2];
+const ROW_COST = 20;
+const RECORD_COST = 2;
 
 /** Thrown for a row that is malformed or fails verification. */
 export class BadRow extends Error {}
@@ -239,7 +240,8 @@ export class RelayIndex {
   }
 
   #storedLog(name: string, log: LogName): StoredLog {
-    const [{ logs }, key] = [this.#storedScope(name), logKey(log)];
+    const { logs } = this.#storedScope(name);
+    const key = logKey(log);
     const stored = logs.get(key) ?? { length: 0, rows: new Map(), waiting: new Map(), clean: 0 };
     logs.set(key, stored);
     return stored;
@@ -283,7 +285,8 @@ function hasEraseOperation(log: Log, from: number): boolean {
 }
 
 function encodeSnapshot(scope: Scope): Uint8Array {
-  const [snapshot, writer] = [new Snapshot(scope), new ByteWriter()];
+  const snapshot = new Snapshot(scope);
+  const writer = new ByteWriter();
   for (let part = 0; ; part++) {
     const { bytes, last } = snapshot.part(part);
     writer.raw(bytes);

@@ -46,7 +46,9 @@ export class Relay implements MemoryPart {
   readonly #claims: Map<string, string> = new Map();
 
   constructor(scopes: ScopeRegistry, jobs: RelayJobs, replaced: (scope: string, turn: Turn) => void) {
-    [this.#scopes, this.#jobs, this.#replaced] = [scopes, jobs, replaced];
+    this.#scopes = scopes;
+    this.#jobs = jobs;
+    this.#replaced = replaced;
   }
 
   load({ table, key, value }: StoredRecord): void {

@@ -356,7 +356,8 @@ export class Replicas implements MemoryPart {
     return (log) => {
       const length = Math.min(log.signed, ...hosts.map((lengths) => lengths?.[log.index] ?? 0));
       if (hosts.length === 0 && this.#config.retention === 0) return length;
-      let [from, to] = [log.base, length]; // binary search, since a log's timestamps increase
+      let from = log.base;
+      let to = length; // binary search, since a log's timestamps increase
       while (from < to) {
         const middle = Math.floor((from + to) / 2);
         if (log.stamp(middle).ms < until) from = middle + 1;
@@ -376,7 +377,8 @@ export class Replicas implements MemoryPart {
     const peers = this.#syncs.peersFor(name);
     const reachable = peers.filter((peer) => this.#syncs.timeSinceInSync(peer, name, now) <= this.#config.evictAfter);
     if (reachable.length === peers.length) return peers;
-    const [present, all] = [reachable.length + 1, peers.length + 1];
+    const present = reachable.length + 1;
+    const all = peers.length + 1;
     const first = rankHosts(name, [...peers, this.#host])[0]!;
     if (present * 2 < all || (present * 2 === all && first !== this.#host && !reachable.includes(first))) return peers;
     for (const host of peers) {

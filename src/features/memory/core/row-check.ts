@@ -36,7 +36,8 @@ export function checkRows(rows: readonly Row[], learned: readonly string[] | nul
   const parsed = rows.flatMap((row) => parseRow(row) ?? (findings.push(`the row ${row.key} was changed: it is malformed`), []));
   const lengths = new Map<string, number>();
   const erased: string[] = [];
-  let [memories, skipped] = [0, 0];
+  let memories = 0;
+  let skipped = 0;
   for (const [name, own] of groupBy(parsed, (row) => row.name)) {
     const changed = (key: string, why: string): void => void findings.push(`the row ${key} of the scope ${name} ${why}`);
     const scope = scratchScope(name, primitives);
@@ -80,7 +81,8 @@ export function isPlainRow(row: Row): boolean {
 /** `segment` is null for a snapshot. Returns null if the row is malformed. */
 function parseRow({ key, bytes }: Row): { key: string; name: string; segment: Segment | null; rest: Uint8Array } | null {
   const from = new ByteReader(bytes);
-  const [kind, length] = [from.byte(), from.varint()];
+  const kind = from.byte();
+  const length = from.varint();
   if (length > NAME_BYTES_MAX) return null;
   const name = String.fromCodePoint(...from.raw(length));
   const rest = bytes.subarray(from.at);

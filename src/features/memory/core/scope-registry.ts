@@ -183,7 +183,8 @@ export class ScopeRegistry {
     }
     const eager: string[] = [];
     for (const name of this.#settings.keys()) {
-      const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyForName(name))];
+      const summary = this.#summaries.get(name);
+      const mark = marks.get(this.#keyForName(name));
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
       const settings = this.settings(name);
       // An earlier release may have received facts from newer replicas, so a replicated scope is loaded once after an upgrade.

@@ -25,7 +25,9 @@ const CHECKSUM = 2 ** 40; // marks the checksum entry; no log is this long
  * Decoding and merging are generators that yield the cost of each step, so that the caller can pause between steps. These are the
  * costs of folding an operation, adding a log and storing a log, in units of one folded operation.
  */
-const [FOLD_COST, ADD_LOG_COST, STORE_COST] = [1, 200, 400];
+const FOLD_COST = 1;
+const ADD_LOG_COST = 200;
+const STORE_COST = 400;
 const NO_BYTES = new Uint8Array(0);
 
 /** Encodes a snapshot lazily, part by part. The scope must not be compacted meanwhile, or the checksum may not match. */
@@ -44,7 +46,11 @@ export class Snapshot {
   /** Returns the numbered part, which has at most `PART_BYTES` bytes. A request for an earlier part restarts the encoding. */
   part(number: number): { readonly bytes: Uint8Array; readonly last: boolean } {
     const from = number * PART_BYTES;
-    if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [encodePieces(this.#scope), NO_BYTES, 0];
+    if (from < this.#offset) {
+      this.#pieces = encodePieces(this.#scope);
+      this.#window = NO_BYTES;
+      this.#offset = 0;
+    }
     for (;;) {
       const skippedBytes = Math.min(from - this.#offset, this.#window.length);
       this.#window = this.#window.subarray(skippedBytes);
@@ -149,7 +155,8 @@ export function* mergeSnapshot(
   if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return mergeResult('unchanged');
   let erased = false;
   for (const compacted of accepted) {
-    const [merged, log] = [mergeCompactedLog(compacted, older), older.log(compacted.name)];
+    const merged = mergeCompactedLog(compacted, older);
+    const log = older.log(compacted.name);
     // `stripped` lists the operations whose payload has been replaced by its hash.
     erased ||= log !== null && (dropsPayload(log, merged) || log.stripped.size > 0);
     if (initFromCompactedLog(merged, into) === null) return mergeResult('forged');

@@ -78,7 +78,10 @@ const ECHO_BYTES = 4; // an `ack` echoes this much of the heads, so that a late 
  * - `REQUEST_FOLLOWS`: the sender's own request comes next.
  * - `COMPACTED`: the receiver lacks operations that the sender has compacted.
  */
-const [LAST, MORE, REQUEST_FOLLOWS, COMPACTED] = [1, 2, 4, 8];
+const LAST = 1;
+const MORE = 2;
+const REQUEST_FOLLOWS = 4;
+const COMPACTED = 8;
 
 export interface SyncResult {
   readonly scope: string;
@@ -276,7 +279,8 @@ export class SyncSession {
   }
 
   #drainOutput(roundTrip: Millis | null, broken: string | null): SessionOutput {
-    const [results, changed] = [this.#results, [...this.#changed]];
+    const results = this.#results;
+    const changed = [...this.#changed];
     this.#results = [];
     this.#changed.clear();
     return { send: this.#drainMessages(), changed, results, roundTrip, broken };
@@ -335,7 +339,8 @@ export class SyncSession {
       }
       case 'more': {
         exchange.shown ??= scope.heads.encode(scope.heads.cells);
-        const [start, to] = [reader.varint(), reader.varint()];
+        const start = reader.varint();
+        const to = reader.varint();
         this.#sendCells(name, start, exchange.shown.subarray(start * RIBLT_CELL_BYTES, to * RIBLT_CELL_BYTES));
         return null;
       }

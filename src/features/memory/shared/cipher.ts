@@ -10,7 +10,8 @@ import { MemoryRefused } from '../errors.ts';
 
 const PLAIN = 0;
 export const ENCRYPTED = 1;
-const [NONCE_BYTES, TAG_BYTES] = [12, 16];
+const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
 
 /** Authenticated encryption. `context` identifies the value and is authenticated with it. `open` throws if the key is wrong. */
 export interface Cipher {

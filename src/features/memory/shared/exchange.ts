@@ -47,7 +47,9 @@ export class Exchange {
   #next: Promise<void> | null = null;
 
   constructor(store: SharedStore, replica: Replica) {
-    [this.store, this.#replica, this.#index] = [store, replica, new RelayIndex(store.selects)];
+    this.#index = new RelayIndex(store.selects);
+    this.store = store;
+    this.#replica = replica;
   }
 
   changed(): void {
@@ -158,6 +160,8 @@ export class Exchange {
   }
 
   #reset(): void {
-    [this.#index, this.#head, this.#isChanged] = [new RelayIndex(this.store.selects), EMPTY, true];
+    this.#index = new RelayIndex(this.store.selects);
+    this.#head = EMPTY;
+    this.#isChanged = true;
   }
 }

@@ -18,7 +18,8 @@ export class TurnRunner implements RelayJobs {
   #count = 0;
 
   constructor(host: Promise<OpenHost>, deduplicates: boolean) {
-    [this.#host, this.deduplicates] = [host, deduplicates];
+    this.#host = host;
+    this.deduplicates = deduplicates;
   }
 
   run(job: number, turn: RelayTurn): void {
@@ -27,7 +28,8 @@ export class TurnRunner implements RelayJobs {
 
   /** Runs `work` in one turn. An exception rejects the promise and does not stop the host. */
   async once<T>(work: (turn: RelayTurn) => T): Promise<T> {
-    const [host, job] = [await this.#host, (this.#count += 1)];
+    const host = await this.#host;
+    const job = (this.#count += 1);
     const result = Promise.withResolvers<T>();
     result.promise.catch(() => {}); // avoid an unhandled rejection; it is awaited once the turn is committed
     this.#jobs.set(job, (turn) => {

@@ -28,7 +28,9 @@ export async function inspectSharedRows(
   const cipher = clusterMemoryCipher(fleetId, keys === 'no-key' ? null : keys);
   const lacksPassphrase = passphraseCipher(fleetId) === null;
   const opened: SharedRow[] = [];
-  const [needFleetKey, needPassphrase, changed] = [[] as SharedRow[], [] as SharedRow[], [] as string[]];
+  const needFleetKey: SharedRow[] = [];
+  const needPassphrase: SharedRow[] = [];
+  const changed: string[] = [];
   for (const row of rows) {
     const { key, bytes } = row;
     const plain = await openValue(cipher, bytes, key, '').catch(() => null);

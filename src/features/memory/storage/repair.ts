@@ -44,7 +44,10 @@ export class DamageNotice {
     metrics: () => Readonly<Record<string, number>>,
     onDamaged: ReturnType<typeof createDamageHandler>,
   ) {
-    [this.#home, this.#opened, this.#metrics, this.#onDamaged] = [home, opened, metrics, onDamaged];
+    this.#home = home;
+    this.#opened = opened;
+    this.#metrics = metrics;
+    this.#onDamaged = onDamaged;
   }
 
   /** Notes a memory that the search index has and the store lacks. */

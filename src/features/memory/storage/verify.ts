@@ -57,7 +57,9 @@ export async function inspectStoredMemory(home: string, { host, realm, store }: 
       isComplete: false,
     };
   }
-  const [records, findings, unreadable] = [[] as StoredRecord[], [] as string[], new Set<string>()];
+  const records: StoredRecord[] = [];
+  const findings: string[] = [];
+  const unreadable = new Set<string>();
   for (const record of stored) {
     const { table, key, version } = record;
     const value = readValue(record, keys);

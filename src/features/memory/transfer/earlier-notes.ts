@@ -30,11 +30,13 @@ export function compareEarlierNotes(
 ): { readonly outdated: string[]; readonly doubtful: Set<string> } {
   const names = new Set(Array.from(current.values(), originFileName));
   const paragraphs = notes.flatMap(({ id, origin, changed }): Paragraph[] => {
-    const [[, sequence], name] = [id.split('.'), originFileName(origin)];
+    const [, sequence] = id.split('.');
+    const name = originFileName(origin);
     if (name === '' || !names.has(name)) return [];
     return [{ id, name, changed, sequence: Number.parseInt(sequence!, 36), line: Number(origin!.slice(name.length + 1)) }];
   });
-  const [outdated, doubtful] = [[] as string[], new Set<string>()];
+  const outdated: string[] = [];
+  const doubtful = new Set<string>();
   for (const sameName of Map.groupBy(paragraphs, ({ name }) => name).values())
     for (const file of splitIntoFiles(sameName)) {
       const kept = file.filter(({ id, name }) => originFileName(current.get(id)) === name);

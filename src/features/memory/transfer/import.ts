@@ -244,7 +244,8 @@ class Import {
       roots.length === 0 ? [] : [...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()],
     );
     const validTo = Date.now() - 1;
-    const [changes, earlier]: [LocatedEntry[], ImportedNote[]] = [[], []];
+    const changes: LocatedEntry[] = [];
+    const earlier: ImportedNote[] = [];
     const change = (id: string, ends: boolean): LocatedEntry => ({
       id: null,
       where: `the memory ${id}`,
@@ -294,7 +295,8 @@ class Import {
   /** Stores the current batch without its links and sources, whose targets may not exist yet. `finish` adds those. */
   async #flush(): Promise<void> {
     const batch = this.#batch;
-    [this.#batch, this.#chars] = [[], 0];
+    this.#batch = [];
+    this.#chars = 0;
     if (batch.length === 0) return;
     const results = await this.#send(
       batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({ id, request })),

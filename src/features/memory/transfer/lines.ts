@@ -13,7 +13,9 @@ export class UnreadableText extends Error {
 
 export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<string, void> {
   let decoder: InstanceType<typeof TextDecoder> | null = null;
-  let [head, rest, count] = [Buffer.alloc(0), '', 0];
+  let head = Buffer.alloc(0);
+  let rest = '';
+  let count = 0;
   // Decodes one chunk and returns its complete lines. The incomplete last line stays in `rest`. `stream` is false at the end of
   // the input.
   const decode = (bytes: Uint8Array, stream: boolean): string[] => {

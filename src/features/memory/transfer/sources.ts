@@ -27,7 +27,8 @@ export async function* readPath(path: string, format: TransferFormat | undefined
     return yield* readStream(createReadStream(path), chosen, path, isRereadable(path) ? basename(path) : null);
   }
   const wanted = format ?? 'markdown';
-  let [files, others] = [0, 0];
+  let files = 0;
+  let others = 0;
   for (const found of filesIn(path, new Set())) {
     if (typeof found !== 'string') yield found;
     else if (formatFromExtension(found) !== wanted || /\.(excalidraw\.md|json)$/i.test(found)) others += 1;
@@ -52,7 +53,9 @@ export async function* readStream(
   name: string | null,
 ): AsyncGenerator<Located, void> {
   const note: string[] = [];
-  let [format, line, isFirst] = [given, 0, true];
+  let format = given;
+  let line = 0;
+  let isFirst = true;
   try {
     for await (const text of decodeLines(chunks)) {
       line += 1;

@@ -163,7 +163,8 @@ export class TransferStore {
         throw error;
       }
     };
-    const [scopes, withheld]: [string[], ExportScopes['withheld'][number][]] = [[], []];
+    const scopes: string[] = [];
+    const withheld: ExportScopes['withheld'][number][] = [];
     for (const scope of wanted ?? all) {
       // oxlint-disable-next-line no-await-in-loop -- the memory limits concurrent searches
       const reason = await withholdingReason(scope);
@@ -183,7 +184,8 @@ export class TransferStore {
     const { path } = parseRequester(agent, undefined, NO_OPERATORS);
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === null ? {} : { after }) });
     const entries: MemoryEntry[] = [];
-    let [chars, revised]: [number, ReadonlySet<string> | null] = [0, null];
+    let chars: number = 0;
+    let revised: ReadonlySet<string> | null = null;
     for (const { key, value } of page) {
       const record = value as unknown as memory.EngramRecord;
       if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;

@@ -131,7 +131,8 @@ export class ConflictLog {
    * Returns the number of open conflicts that are critical or overdue, and the most urgent one. Returns null if there are none.
    */
   escalated(now: Millis): { readonly count: number; readonly first: ConflictRecord } | null {
-    let [count, first] = [0, null as ConflictRecord | null];
+    let count = 0;
+    let first = null as ConflictRecord | null;
     for (const each of this.#open.values()) {
       if (each.priority < CRITICAL && (each.resolveBy === 0 || each.resolveBy > now)) continue;
       count += 1;
@@ -172,7 +173,8 @@ export class ConflictLog {
   }
 
   #firstIndexSince(at: Millis): number {
-    let [low, high] = [0, this.#records.length];
+    let low = 0;
+    let high = this.#records.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#records[middle]!.at < at) low = middle + 1;

@@ -142,7 +142,9 @@ class GatherRun<R> {
 
   #call(member: number, hedged: boolean): void {
     if (this.#ended.signal.aborted) return;
-    const [key, call, target] = [2 * member + Number(hedged), new AbortController(), this.#targets[member]!];
+    const key = 2 * member + Number(hedged);
+    const call = new AbortController();
+    const target = this.#targets[member]!;
     this.#calls.set(key, call);
     const answer = async (): Promise<R> => {
       const value = await target.call(call.signal);

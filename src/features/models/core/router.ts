@@ -281,14 +281,21 @@ export class Router<A extends Ask> {
     const { tokens = 0 } = ask;
     let best: number | null = null;
     let emptiest: number | null = null;
-    let [lowestCost, mostFreeTokens] = [Infinity, -Infinity];
+    let lowestCost = Infinity;
+    let mostFreeTokens = -Infinity;
     for (const i of eligible) {
       const server = this.#servers[i]!;
       if (tokens > 0 && reservedServers.has(i)) continue;
-      if (server.kv.free(now) > mostFreeTokens) [emptiest, mostFreeTokens] = [i, server.kv.free(now)];
+      if (server.kv.free(now) > mostFreeTokens) {
+        mostFreeTokens = server.kv.free(now);
+        emptiest = i;
+      }
       if (server.running >= this.#atOnce || server.busyUntil > now || !server.kv.fits(tokens, now)) continue;
       const cost = server.cost(ask.blocks, now);
-      if (cost < lowestCost) [best, lowestCost] = [i, cost];
+      if (cost < lowestCost) {
+        best = i;
+        lowestCost = cost;
+      }
     }
     if (best === null && emptiest !== null && tokens > 0) reservedServers.add(emptiest);
     return best;

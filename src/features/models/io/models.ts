@@ -23,7 +23,8 @@ export async function fetchModels(
   waitMs: number,
 ): Promise<ModelsAnswer> {
   try {
-    const [url, sent] = [routeUrl(server, '/v1/models'), toHeaders(headers)];
+    const url = routeUrl(server, '/v1/models');
+    const sent = toHeaders(headers);
     const response = await fetch(url, { headers: sent, signal: AbortSignal.timeout(waitMs), redirect: 'error' });
     const body: unknown = await response.json().catch(() => null);
     const data = response.ok ? (body as { readonly data?: unknown } | null)?.data : null;

@@ -73,7 +73,8 @@ export function parsePrompt(path: string, headers: IncomingHttpHeaders, body: Bu
   const { model, user, stream } = request;
   const batch = batchSize(fields, request);
   const key = headers.authorization ?? headers['x-api-key'] ?? '';
-  const [named, client] = [typeof user === 'string' ? user : '', unescape(String(headers['x-skein-client'] ?? ''))];
+  const named = typeof user === 'string' ? user : '';
+  const client = unescape(String(headers['x-skein-client'] ?? ''));
   return {
     kind,
     model: typeof model === 'string' ? model : '',

@@ -295,7 +295,8 @@ class ProxyServer {
     const { response, body } = call;
     const priceHeader = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
     const server = this.#options.servers[index]!;
-    const [name, tally] = [this.names[index]!, this.tallies[index]!];
+    const name = this.names[index]!;
+    const tally = this.tallies[index]!;
     const usage = new UsageReader();
     const cancelQueued = call.cut;
     let isBegun = false;

@@ -16,7 +16,8 @@ export interface TokenNeed {
 
 const TIMEOUT_MS = 5_000;
 const PAUSE_MS = 60_000; // how long to wait before a server without a tokenizer is asked again
-const [BYTES_PER_TOKEN_MIN, BYTES_PER_TOKEN_MAX] = [3, 6]; // code has about 3.5, and prose about 4.5
+const BYTES_PER_TOKEN_MIN = 3;
+const BYTES_PER_TOKEN_MAX = 6; // code has about 3.5, and prose about 4.5
 const TEMPLATE_TOKENS = 32; // the tokens that a chat template adds to a prompt
 const MESSAGE_TOKENS = 8; // the tokens that a chat template adds to each message
 const MEDIA_TOKENS = 1_500; // assumed for an image or a recording
@@ -83,7 +84,8 @@ export class TokenCounter {
  */
 function extractContent(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
   const texts: string[] = [];
-  let [media, ids] = [0, 0];
+  let media = 0;
+  let ids = 0;
   for (const part of parts) {
     if (/^\d+$/.test(part)) ids += 1;
     else

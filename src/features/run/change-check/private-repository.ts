@@ -36,7 +36,9 @@ export interface Snapshot {
  */
 export async function snapshotWorkingTree(io: GitIo, repository: Repository): Promise<Snapshot> {
   const { top, gitDir, commonDir, objects } = repository;
-  const [userIndex, index, rules] = [join(gitDir, 'index'), join(commonDir, 'snapshot.index'), join(commonDir, 'snapshot.rules')];
+  const userIndex = join(gitDir, 'index');
+  const index = join(commonDir, 'snapshot.index');
+  const rules = join(commonDir, 'snapshot.rules');
   const written = statSync(userIndex, { throwIfNoEntry: false })?.mtimeMs;
   if (written !== undefined) {
     copyFileSync(userIndex, index);

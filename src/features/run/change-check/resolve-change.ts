@@ -43,7 +43,8 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   const [, left = '', dots, right = ''] = /^(.*?)(\.{2,3})(.*)$/s.exec(change) ?? [];
   if (dots !== undefined) {
     if (base !== undefined) throw failure('usage', `the range ${change} already names a base`, 'remove --base');
-    const [from, to] = [await resolve(left || 'HEAD'), await resolve(right || 'HEAD')];
+    const from = await resolve(left || 'HEAD');
+    const to = await resolve(right || 'HEAD');
     return { base: dots === '..' ? from : await forkPoint(from, to), change: to };
   }
   const tip = await resolve(change);

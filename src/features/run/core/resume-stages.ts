@@ -9,7 +9,8 @@ export function unfinishedSince(run: work.RunRecord, tasks: readonly work.TaskRe
   const { reason, held = [], endedAt } = run;
   const wasCutShort = endedAt === null || reason === 'killed' || reason === 'drained' || (reason !== 'done' && held.length > 0);
   if (!wasCutShort) return null;
-  let [firstInterrupted, lastStarted] = [Infinity, run.startedAt];
+  let firstInterrupted = Infinity;
+  let lastStarted = run.startedAt;
   for (const { state, attempts } of tasks) {
     const lastEnded = attempts.findLastIndex(({ outcome }) => outcome !== 'interrupted' && outcome !== 'running');
     if (state !== 'failed') firstInterrupted = Math.min(firstInterrupted, attempts[lastEnded + 1]?.startedAt ?? Infinity);

@@ -58,7 +58,8 @@ export async function copyForPush(
     let { message } = original;
     const merged = parents[1] === undefined ? null : await readCommit(io, parents[1], objects);
     if (merged?.message === BRIDGE_MESSAGE) {
-      const [bridge, pushed] = [parents[1]!, merged.parents[0]!];
+      const bridge = parents[1]!;
+      const pushed = merged.parents[0]!;
       message = message.replaceAll(/\b[0-9a-f]{7,}\b/g, (id) => (bridge.startsWith(id) ? pushed.slice(0, id.length) : id));
       parents[1] = pushed;
     }

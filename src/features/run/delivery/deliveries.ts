@@ -160,7 +160,8 @@ export class Deliveries {
     const onUsers = await find(checkedOut?.commit);
     const onRuns = await find(onUsers.size === commits.tasks.size ? undefined : runTip);
     const place = (task: string): TaskPlace => {
-      const [users, runs = 'reverted'] = [onUsers.get(task), onRuns.get(task)];
+      const users = onUsers.get(task);
+      const runs = onRuns.get(task) ?? 'reverted';
       if (users === undefined)
         return { kind: runs === 'reverted' ? 'missing' : 'run-branch', branch: `skein/${run}`, isChanged: runs === 'rewritten' };
       return { kind: users === 'reverted' ? users : 'user-branch', branch: checkedOut!.branch, isChanged: users === 'rewritten' };
@@ -216,7 +217,10 @@ async function readLedger(repository: string, run: string, cached: LedgerFacts, 
       >;
       if (typeof dismissed === 'string') cached.dismissals.set(task, dismissed);
       if (sent === 'pull-request' && (only === undefined || only === lastRemote)) cached.urls.set(branch, url);
-      if (sent === 'push' && branch === `skein/${run}`) [cached.pushed, lastRemote] = [commit, remote];
+      if (sent === 'push' && branch === `skein/${run}`) {
+        cached.pushed = commit;
+        lastRemote = remote;
+      }
     }
     cached.entries = Math.min(length, cached.entries + ENTRIES_PER_READ);
     if (cached.entries === length) return;

@@ -124,7 +124,10 @@ async function enqueue(
     const missing = requests.filter((request) => !matchesRequest(request, records.get(request.task)));
     if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
     // Reset the retry count whenever the run has accepted more tasks.
-    if (missing.length < previousMissing) [tries, previousMissing] = [0, missing.length];
+    if (missing.length < previousMissing) {
+      tries = 0;
+      previousMissing = missing.length;
+    }
     const progressNote = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
     const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
       refuse('refused', what, missing.length < requests.length ? [progressNote] : [], next);
@@ -143,7 +146,9 @@ async function enqueue(
       continue;
     }
     const answer = await send(site, 'add-task', combineRequests(missing.slice(0, capacity)));
-    [tries, failure, nextAt] = [tries + 1, answer ?? '', performance.now() + (answer === '' ? PACE_MS : POLL_MS)];
+    tries = tries + 1;
+    failure = answer ?? '';
+    nextAt = performance.now() + (answer === '' ? PACE_MS : POLL_MS);
   }
 }
 

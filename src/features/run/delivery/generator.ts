@@ -80,7 +80,8 @@ export async function generate(
  * changed files without reading every file.
  */
 function copyIndex(checkout: string, base: string): void {
-  const [index, copy] = [join(checkout, '.git', 'index'), baseIndexPath(dirname(checkout), base)];
+  const index = join(checkout, '.git', 'index');
+  const copy = baseIndexPath(dirname(checkout), base);
   const { atime, mtime } = statSync(index);
   copyFileSync(index, copy);
   utimesSync(copy, atime, mtime);

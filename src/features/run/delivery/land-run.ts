@@ -270,7 +270,9 @@ export async function recheck(
  * `regenerate` command.
  */
 export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, view: RunView): Rebase | undefined {
-  const [{ spec }, { tasks }, scopes] = [view.run, view, runHaltScopes(view)];
+  const { spec } = view.run;
+  const { tasks } = view;
+  const scopes = runHaltScopes(view);
   if (spec.regenerate === undefined) return undefined;
   const { run, setup, sandbox } = spec;
   const regenerate = {

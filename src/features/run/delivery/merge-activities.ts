@@ -55,14 +55,16 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const filesAt = async (commit: string): Promise<Map<string, string>> =>
       listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
     const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
-    const [before, after] = [await listTreeFiles(io, options, merged.tree), await listTreeFiles(io, options, taken.tree)];
+    const before = await listTreeFiles(io, options, merged.tree);
+    const after = await listTreeFiles(io, options, taken.tree);
     // Returns '' for a missing file or a submodule, which has no blob.
     const readBlobText = async (blobId?: string): Promise<string> =>
       blobId ? (await git(io, ['cat-file', 'blob', blobId], options)).out : '';
     const markerViolations: work.Violation[] = [];
     const discardReasons: work.ReviewReason[] = [];
     for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {
-      const [blobId, isConflict] = [after.get(path), conflicts.has(path)];
+      const blobId = after.get(path);
+      const isConflict = conflicts.has(path);
       if (!isConflict && blobId === before.get(path)) continue;
       const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
       const result = await readBlobText(blobId);

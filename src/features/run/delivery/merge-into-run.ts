@@ -24,7 +24,8 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
     const { io, repository } = site;
     const commit = await resolveCommit(io, repository, revision);
     if (commit === null) throw failure('missing', `${repository} has no commit ${revision}`, 'fetch it first');
-    const [id, by] = [checkedId(options.id ?? `merge-${commit}`), await resolvePersonName(repository, options.by)];
+    const id = checkedId(options.id ?? `merge-${commit}`);
+    const by = await resolvePersonName(repository, options.by);
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const { view, live }: { view: RunView; live: boolean } =

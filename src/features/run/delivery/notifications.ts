@@ -26,7 +26,8 @@ export class Notifier {
 
   /** `target` is an http or https URL, or a shell command. Either receives one JSON document. */
   constructor(repository: string, run: string, target: string) {
-    [this.#repository, this.#target] = [repository, target];
+    this.#repository = repository;
+    this.#target = target;
     this.#marker = join(repositoryPlaces(repository).runDirectory(run), 'notified');
     this.#seen = new Set(existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : []);
   }
@@ -68,7 +69,8 @@ export class Notifier {
    * Builds the JSON payload. Chat services show `text` and interpret markup in it, so the agent's output goes only in `message`.
    */
   #buildPayload(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
-    const [task, isHeld] = [shellWord(spec.id), state === 'held'];
+    const task = shellWord(spec.id);
+    const isHeld = state === 'held';
     const next = isHeld ? `skein review ${run} ${task}` : `skein reply ${run} ${task} -m TEXT`;
     return {
       schema: 'skein.notification.v1',

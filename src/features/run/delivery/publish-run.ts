@@ -24,7 +24,8 @@ export function publishRun(
 ): Promise<Outcome<PullRequest>> {
   return catchProblem(async () => {
     const { run } = view.run.spec;
-    const [branch, retryCommand] = [`skein/${run}`, formatRetryCommand([run], options)];
+    const branch = `skein/${run}`;
+    const retryCommand = formatRetryCommand([run], options);
     if ((await undismissedTasks(site.repository, view)) !== null)
       throw failure('refused', `${branch} also has the commits of dismissed tasks`, `skein pr ${run} --each, or name the tasks`);
     const service = await PullRequestService.open(site, view, options, retryCommand);

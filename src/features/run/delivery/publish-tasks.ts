@@ -114,7 +114,8 @@ class TaskPublisher {
   #view: RunView;
 
   constructor(context: Context, view: RunView) {
-    [this.#context, this.#view] = [context, view];
+    this.#context = context;
+    this.#view = view;
   }
 
   /**
@@ -139,7 +140,8 @@ class TaskPublisher {
     const { run } = this.#view.run.spec;
     const branch = `skein/${run}-${taskSlug(task)}`;
     const pulls = await TaskPullRequests.read(site, service, run, task);
-    const [merged, openUrl] = [pulls.merged, pulls.open?.url];
+    const merged = pulls.merged;
+    const openUrl = pulls.open?.url;
     const remote = await PublishedBranch.fetch(site, service, branch, { ended: pulls.ended, base: this.#context.base.commit });
     const pushed = remote.tip;
     const needs = new Set(

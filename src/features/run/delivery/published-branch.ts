@@ -48,13 +48,16 @@ export class PublishedBranch {
   }
 
   private constructor(site: LandSite, service: PullRequestService, name: string) {
-    [this.#site, this.#service, this.name] = [site, service, name];
+    this.#site = site;
+    this.#service = service;
+    this.name = name;
     this.#prefix = service.refPrefix('seen', name);
   }
 
   /** Returns those of the commits that were removed from the branch, as they are or as copies. */
   removedAmong<T extends LoggedCommit>(commits: readonly T[]): T[] {
-    const [ids, isCopied] = [new Set(this.removed.map(({ commit }) => commit)), derivedCommitMatcher(this.removed)];
+    const ids = new Set(this.removed.map(({ commit }) => commit));
+    const isCopied = derivedCommitMatcher(this.removed);
     return commits.filter((one) => ids.has(one.commit) || isCopied(one));
   }
 

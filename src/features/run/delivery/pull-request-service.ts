@@ -77,7 +77,11 @@ export class PullRequestService {
     options: PublishOptions,
     retryCommand: string,
   ) {
-    [this.#site, this.#spec, this.target, this.#forge, this.#retryCommand] = [site, spec, target, forge, retryCommand];
+    this.#site = site;
+    this.#spec = spec;
+    this.target = target;
+    this.#forge = forge;
+    this.#retryCommand = retryCommand;
     this.#options = options;
   }
 

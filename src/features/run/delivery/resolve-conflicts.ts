@@ -58,7 +58,8 @@ function unfinishedTaskError(
   { spec: { run }, reason, detail: why }: work.RunRecord,
   { spec, state, detail }: work.TaskRecord,
 ): Error {
-  const [name, task] = [`task ${spec.id}`, `${run} ${shellWord(spec.id)}`];
+  const name = `task ${spec.id}`;
+  const task = `${run} ${shellWord(spec.id)}`;
   if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
   if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);
   if (isOver(state)) return failure('refused', `${name} is not done: ${detail}`, `skein reply ${task} -m TEXT`);

@@ -33,7 +33,8 @@ export async function hasValidSignature(
   data: RunCommand,
   proof: unknown,
 ): Promise<boolean> {
-  const [expected, given] = [Buffer.from(await signCommand(places, command, data)), Buffer.from(String(proof))];
+  const expected = Buffer.from(await signCommand(places, command, data));
+  const given = Buffer.from(String(proof));
   return expected.length === given.length && timingSafeEqual(expected, given);
 }
 

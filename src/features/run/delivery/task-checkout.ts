@@ -57,7 +57,8 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
   const commit = (content: string, parent: string): Promise<string> =>
     writeCommit(options.objects, buildCommit({ tree: content, parent, message: 'edits\n', author: 'agent', time: 0 }));
   const opened = await git(repository, 'rev-parse', '--verify', ref);
-  const [edited, latest] = [await commit(tree, opened), latestWork(run, task)];
+  const edited = await commit(tree, opened);
+  const latest = latestWork(run, task);
   const merged = await mergeTrees(io, options, { base: opened, onto: latest.commit, change: edited });
   if (!merged.ok) {
     const what = `your edits conflict with newer work on task ${task.spec.id}; nothing was sent`;

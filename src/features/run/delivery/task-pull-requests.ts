@@ -39,7 +39,9 @@ export class TaskPullRequests {
   }
 
   private constructor(site: LandSite, run: string, task: string) {
-    [this.#site, this.#run, this.#prefix] = [site, run, `refs/skein/${run}/${taskSlug(task)}/`];
+    this.#prefix = `refs/skein/${run}/${taskSlug(task)}/`;
+    this.#site = site;
+    this.#run = run;
   }
 
   /**

@@ -57,7 +57,8 @@ export function journalGaps(logs: Logs, only: number | null = null): readonly st
   return [
     ...unknown.map((incarnation) => `session ${incarnation} was not journaled`),
     ...lives.flatMap(({ incarnation, gaps, commits }) => {
-      const [last, end] = [commits.at(-1)?.sequence ?? 0, reached.get(incarnation) ?? 0];
+      const last = commits.at(-1)?.sequence ?? 0;
+      const end = reached.get(incarnation) ?? 0;
       const truncated = last < end ? [`commits ${last + 1} to ${end} are missing`] : [];
       return [...gaps, ...truncated].map((gap) => `session ${incarnation}: ${gap}`);
     }),

@@ -47,7 +47,8 @@ let cache = new Map<string, readonly RunCharge[]>();
  */
 export async function readRunSpending(places: Places, from: number): Promise<RunSpending> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
-  const [found, unreadable] = [new Map<string, readonly RunCharge[]>(), [] as string[]];
+  const found = new Map<string, readonly RunCharge[]>();
+  const unreadable: string[] = [];
   for (const run of names.filter((name) => /^[1-9]\d{0,8}$/.test(name))) {
     const store = places.store(run);
     try {
@@ -115,7 +116,8 @@ export function runCharges(view: RunView): RunCharge[] {
   };
   const attemptId = (task: work.TaskRecord, { fence, startedAt }: work.AttemptRecord, agent: string): string =>
     `${task.spec.id}/${fence}/${startedAt}/${agent}`;
-  const [ended, running] = [[] as RunCharge[], [] as RunCharge[]];
+  const ended: RunCharge[] = [];
+  const running: RunCharge[] = [];
   let unknown = run.unknownCosts;
   for (const task of tasks) {
     for (const attempt of task.attempts) {
@@ -149,7 +151,8 @@ export function runCharges(view: RunView): RunCharge[] {
     if (rest > 0 || own.length === 0) own.push(charge(`rest/${agent}`, lastAt, agent, rest, isEstimate));
     return own.map((one, i) => ({ ...one, tokens: Math.floor((tokens + i) / own.length) }));
   });
-  const [rest, agent] = [run.spent - sumCosts(charges), (reviewer ?? agents[0])?.name ?? ''];
+  const rest = run.spent - sumCosts(charges);
+  const agent = (reviewer ?? agents[0])?.name ?? '';
   if (rest > 0 || unknown > 0)
     charges.push({ ...charge('rest', lastAt, agent, Math.max(0, rest)), unknownAttempts: Math.max(0, unknown) });
   return [...charges, ...running].filter(({ cost, tokens, unknownAttempts }) => cost + tokens + unknownAttempts > 0);

@@ -291,7 +291,9 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   let sums: RunTotals | null = { landed: 0, spent: 0, unknownCosts: 0, used: {} };
   let end: string | null = '';
   let limits: work.Limits | undefined;
-  let [tasks, asked, inherited]: [number, LedgerState['asked'], LedgerState['inherited']] = [0, undefined, null];
+  let tasks: number = 0;
+  let asked: LedgerState['asked'] = undefined;
+  let inherited: LedgerState['inherited'] = null;
   let records: LedgerState['records'] = null;
   let hashBeforeSession: LedgerState['records'] = null;
   const attempts: LedgerState['attempts'] = new Map();
@@ -304,7 +306,10 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   for (const entry of entries) {
     const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
     // Once the run is opened again its records may change, so their last hash no longer applies.
-    if (kind === 'host.started') [hashBeforeSession, records] = [records, null];
+    if (kind === 'host.started') {
+      hashBeforeSession = records;
+      records = null;
+    }
     if (!COMPARED_ENTRY_KINDS.has(kind)) continue;
     const body = parseEntryBody(entry);
     if ((kind === 'effect' || kind === 'decision') && Array.isArray(body['tasks']))
@@ -331,11 +336,16 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       if ((body['delivered'] ?? body['dismissed'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
     } else if (body['forked'] !== undefined) {
       inherited = body;
-      [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];
+      sums = inherited.sums ?? null;
+      end = null;
+      tasks = inherited.tasks ?? 0;
       ({ limits, asked, records = null } = inherited);
     } else if (body['tasks'] !== undefined || body['resumed'] !== undefined) {
       const config = body as { readonly tasks?: number; readonly asked?: string; readonly limits: work.Limits };
-      [end, tasks, asked, limits] = ['', config.tasks ?? tasks, config.asked ?? asked, config.limits];
+      end = '';
+      tasks = config.tasks ?? tasks;
+      asked = config.asked ?? asked;
+      limits = config.limits;
       records = null;
     }
   }

@@ -107,7 +107,8 @@ async function findDone(
   ready: ReadyWork,
 ): Promise<Pick<RemainingTasks, 'skipped' | 'notes'>> {
   const repository = await repositoryAt(io, top);
-  const [log, matcher] = [new CommitLog(io, repository), new TaskMatcher(tasks, request.commitMessage)];
+  const log = new CommitLog(io, repository);
+  const matcher = new TaskMatcher(tasks, request.commitMessage);
   const baseName = branch?.replace('refs/heads/', '');
   const pullRequests = await PullRequests.open(top, request.forge, baseName);
   const { branches, edited } = await findRunBranches(log, { top, base: head, open: pullRequests.open }, matcher);

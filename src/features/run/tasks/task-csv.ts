@@ -31,13 +31,18 @@ export const readCsv: CsvReader = (text, delimiter) => {
 
 /** Checks the number of non-empty rows with a scan that is many times faster than the parser. */
 function hasTooManyRows(text: string, delimiter: string): boolean {
-  let [rows, isRowEmpty, startsCell] = [0, true, true];
+  let rows = 0;
+  let isRowEmpty = true;
+  let startsCell = true;
   for (let i = 0; i < text.length && rows <= RECORDS_MAX; i++) {
     const char = text[i];
-    if (char === '\n' || char === delimiter) [isRowEmpty, startsCell] = [isRowEmpty || char === '\n', true];
-    else if (char !== ' ') {
+    if (char === '\n' || char === delimiter) {
+      isRowEmpty = isRowEmpty || char === '\n';
+      startsCell = true;
+    } else if (char !== ' ') {
       if (isRowEmpty) rows++;
-      [isRowEmpty, startsCell] = [false, char === '"' && startsCell];
+      isRowEmpty = false;
+      startsCell = char === '"' && startsCell;
       // Skip to the closing quote. If another quote follows directly, the pair is an escaped quote, and the next iteration skips
       // the rest of the value.
       if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;

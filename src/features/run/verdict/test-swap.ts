@@ -63,7 +63,8 @@ export async function swapTests(
     const own = file[codeSide];
     const counterpart = file[testSide] ?? file.renamedFrom;
     // If the file has no version on the other side, its inline tests are removed by mixing with ''. A manifest keeps its scripts.
-    const [code, other] = [trees.text(own), counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart)];
+    const code = trees.text(own);
+    const other = counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart);
     if (own === null || code === null || other === null) return own;
     const text = mixer.mix(code, other);
     if (text === code) return own;

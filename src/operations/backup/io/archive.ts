@@ -268,7 +268,8 @@ async function findManifest(source: ArchiveSource): Promise<Part & { readonly st
     const zero = window.lastIndexOf(0);
     if (zero < 0) continue;
     const at = zero - (zero % BLOCK);
-    const [header, start] = [window.subarray(at, at + BLOCK), from + at];
+    const header = window.subarray(at, at + BLOCK);
+    const start = from + at;
     const sha256 = /^manifest-([0-9a-f]{64})\.json\0/.exec(header.toString('latin1'))?.[1];
     const part = sha256 === undefined ? null : { ...readHeader(header, start), sha256, start };
     if (part !== null && start + storedBytes(part) === end) return part;

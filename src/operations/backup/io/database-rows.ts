@@ -48,7 +48,8 @@ export function diffDatabase(database: DatabaseSync, indexes: readonly Buffer[],
   const unsupported = schema.statements.find((sql) => !CREATE.test(sql));
   if (unsupported !== undefined) throw new Error(`an incremental backup cannot hold ${unsupported.slice(0, 80)}`);
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
-  const [index, rows] = [new BufferedFile(`${to}.index`), new BufferedFile(`${to}.rows`)];
+  const index = new BufferedFile(`${to}.index`);
+  const rows = new BufferedFile(`${to}.rows`);
   let bytes = 0;
   const add = (rowHash: Buffer, row: Uint8Array): void => {
     const length = Buffer.allocUnsafe(4);
@@ -150,7 +151,8 @@ function rowInserter(database: DatabaseSync): (row: Buffer) => void {
     const values: SQLInputValue[] = [];
     let types = '';
     for (let at = 0; at < row.length;) {
-      const [type, colon] = [String.fromCodePoint(row[at]!), row.indexOf(':', at)];
+      const type = String.fromCodePoint(row[at]!);
+      const colon = row.indexOf(':', at);
       const length = Number(row.toString('latin1', at + 1, colon));
       if (colon < 0 || !Number.isSafeInteger(length) || length < 0) throw new ArchiveError('a row of a database is malformed');
       at = colon + 1 + length;
@@ -177,7 +179,8 @@ function rowInserter(database: DatabaseSync): (row: Buffer) => void {
 /** Yields the complete entries that each chunk adds, without their lengths. */
 async function* splitEntries(chunks: AsyncIterable<Buffer>): AsyncGenerator<readonly Buffer[]> {
   let pending: Buffer[] = [];
-  let [available, needed] = [0, 4];
+  let available = 0;
+  let needed = 4;
   for await (const chunk of chunks) {
     pending.push(chunk);
     if ((available += chunk.length) < needed) continue;
@@ -187,7 +190,8 @@ async function* splitEntries(chunks: AsyncIterable<Buffer>): AsyncGenerator<read
       rows.push(rest.subarray(4, needed));
       rest = rest.subarray(needed);
     }
-    [pending, available] = [[rest], rest.length];
+    pending = [rest];
+    available = rest.length;
     yield rows;
   }
 }
@@ -228,7 +232,8 @@ class BufferedFile {
 
   flush(): void {
     writeFileSync(this.#descriptor, Buffer.concat(this.#pending));
-    [this.#pending, this.#bytes] = [[], 0];
+    this.#pending = [];
+    this.#bytes = 0;
   }
 
   close(): void {

@@ -2,7 +2,9 @@
 import { hash } from 'node:crypto';
 
 export const ROW_HASH_BYTES = 20;
-const [FREE, ABSENT, PRESENT] = [0, 1, 2];
+const FREE = 0;
+const ABSENT = 1;
+const PRESENT = 2;
 
 export function hashRow(row: Uint8Array): Buffer {
   return hash('sha256', row, 'buffer').subarray(0, ROW_HASH_BYTES);

@@ -54,7 +54,8 @@ export async function buildPostmortem(
   let periodEntries: Counted | null = null;
   for await (const { entry, reader } of mergeByTime(readers)) {
     if (entry.at > period.until) continue;
-    const [citation, isInPeriod] = [{ ledger: entry.ledger, entry: entry.index, at: entry.at }, entry.at >= period.since];
+    const citation = { ledger: entry.ledger, entry: entry.index, at: entry.at };
+    const isInPeriod = entry.at >= period.since;
     const body = entry.kind === 'activity.intent' ? {} : parseEntryBody(entry);
     const event = body && toLedgerEvent(entry, body, reader.previousAt);
     if (isInPeriod) periodEntries = plusOne(periodEntries, citation);
@@ -97,10 +98,8 @@ class Events {
     if (!isInPeriod) return;
     this.#impact[kind] = plusOne(this.#impact[kind], citation);
     if (subject !== undefined) {
-      const [open, key] = [
-        kind.startsWith('dead-letter') ? this.#openLetters : this.#openApprovals,
-        `${citation.ledger} ${subject}`,
-      ];
+      const open = kind.startsWith('dead-letter') ? this.#openLetters : this.#openApprovals;
+      const key = `${citation.ledger} ${subject}`;
       open.delete(key);
       if (kind === 'dead-letter' || kind === 'approval-request') open.set(key, citation);
     }
@@ -121,7 +120,8 @@ class Events {
 
   /** Adds an event to the timeline: to a recent row of the same kind and group, or else as a new row. */
   #addToTimeline({ kind, text, group }: LedgerEvent, citation: Citation): void {
-    const [key, newRow] = [`${kind} ${group}`, { kind, text, ...plusOne(null, citation) }];
+    const key = `${kind} ${group}`;
+    const newRow = { kind, text, ...plusOne(null, citation) };
     if (group === undefined) {
       this.#openRows.clear(); // so that no row spans a halt, a restart or a flag change
       this.#timeline.push(newRow);

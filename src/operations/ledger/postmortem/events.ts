@@ -158,7 +158,8 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
 function taskEvent(body: Body): LedgerEvent | null {
   const { task, fence, held, approved, refused, by, agent } = body;
   if (typeof task !== 'string' || typeof fence !== 'number') return null;
-  const [subject, text] = [`task ${task}`, `Task ${displayValue(task)}, ${displayValue(formatEntry('decision', body))}.`];
+  const subject = `task ${task}`;
+  const text = `Task ${displayValue(task)}, ${displayValue(formatEntry('decision', body))}.`;
   if (Array.isArray(held)) return { kind: 'approval-request', text, subject };
   if (Array.isArray(approved)) return { kind: 'approval', text, subject };
   if (!Array.isArray(refused)) return null;

@@ -35,6 +35,7 @@ export async function localPostmortem(home: string, subject: string | null, peri
  * Whether a ledger belongs to the subject. A fleet has a flow of its name, and may have a shard and a memory named `fleet-NAME`.
  */
 function belongsToSubject(name: string, subject: string): boolean {
-  const [host, own] = [/^host\/[^/]+\/(.+)$/.exec(name)?.[1], subject.replace(/^(?:fleet|flow)\//, '')];
+  const host = /^host\/[^/]+\/(.+)$/.exec(name)?.[1];
+  const own = subject.replace(/^(?:fleet|flow)\//, '');
   return name === storedName(subject) || name === `run/${subject}` || host === own || host === `fleet-${own}`;
 }

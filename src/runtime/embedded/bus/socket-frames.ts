@@ -111,7 +111,9 @@ export class Outgoing {
     this.#lanes.remove((envelope) => !keep(envelope));
     this.#inFlight = [];
     this.#latestAck = null;
-    [this.#inFlightMessages, this.#inFlightBytes, this.#lastFrameNumber] = [0, 0, 0];
+    this.#inFlightMessages = 0;
+    this.#inFlightBytes = 0;
+    this.#lastFrameNumber = 0;
     this.#line = line;
     this.#isSocketFull = false;
     line.socket.on('drain', () => {

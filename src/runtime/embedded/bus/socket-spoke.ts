@@ -228,7 +228,8 @@ export class SocketSpoke implements Bus, Membership {
       // reordered.
       local.exchange = this.#createExchange(address);
       local.taken = [0, 0, 0, 0];
-      [local.pull, local.full] = [false, false];
+      local.pull = false;
+      local.full = false;
       this.#attachLocal(address, local);
       this.#sendControl({ do: 'attach', address });
     }

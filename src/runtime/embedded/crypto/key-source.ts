@@ -53,7 +53,8 @@ interface VaultAnswer {
 
 async function askVault(source: string, path: string, body: object): Promise<VaultAnswer> {
   const { VAULT_ADDR: address = '', VAULT_TOKEN: given = '', VAULT_NAMESPACE: namespace = '' } = process.env;
-  const [url, token] = [URL.parse(`${address.replace(/\/+$/, '')}/v1/${path}`), given.trim()];
+  const url = URL.parse(`${address.replace(/\/+$/, '')}/v1/${path}`);
+  const token = given.trim();
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '')
     throw keyMissing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
   // Validate it here, because `fetch` would quote the token in its error for an invalid header.

@@ -60,7 +60,10 @@ interface GrantMessage {
 export function holdLeases({ readable, writable }: TwoWayStream, register: HaltRegister, operator: Operator): Promise<void> {
   const { publicKey, key } = operator;
   const lines = createInterface({ input: readable });
-  let [session, lastSentEpoch, grantedAt, who] = ['', 0, -Infinity, ''];
+  let session = '';
+  let lastSentEpoch = 0;
+  let grantedAt = -Infinity;
+  let who = '';
   const sendGrant = (question: number | null): void => {
     const readAt = Date.now();
     const { epoch } = register.read();
@@ -68,12 +71,15 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     const signature = hex(key.sign('halt-lease', utf8(canonicalJson(word))));
     const orders = register.signed(lastSentEpoch).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
     writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies GrantMessage)}\n`);
-    [lastSentEpoch, grantedAt] = [epoch, performance.now()];
+    lastSentEpoch = epoch;
+    grantedAt = performance.now();
   };
   const handleLine = (line: string): void => {
     const message = parse(line, 'skein lease follow') as FollowerMessage;
     if ('session' in message) {
-      [session, lastSentEpoch, who] = [message.session, message.after, message.who];
+      session = message.session;
+      lastSentEpoch = message.after;
+      who = message.who;
       // Register the follower, so that halt commands here wait for its acknowledgement.
       register.enter({ who });
     } else if ('question' in message) sendGrant(message.question);
@@ -218,7 +224,8 @@ function applyGrant(
       `the followed halt record was replaced: it ends at epoch ${word.epoch}, but epoch ${epoch} was already received`,
     );
   const { signers } = authority;
-  const [key, proof] = [fromHex(publicKey), fromHex(signature)];
+  const key = fromHex(publicKey);
+  const proof = fromHex(signature);
   const isTrustedSigner = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
   if (!isTrustedSigner || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto))
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');

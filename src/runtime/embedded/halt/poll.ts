@@ -29,7 +29,8 @@ export function pollHaltRecord(path: string, subscriber: HaltSubscriber): () => 
     let seen: number | null = null;
     return pollSqliteFile(path, HALT_POLL_MS, () => {
       const [oldest] = subscribers;
-      const [at, register] = [performance.now(), oldest!.register()];
+      const at = performance.now();
+      const register = oldest!.register();
       const log = readLog(register);
       // No event announces the end of a followed machine's lease, so the polls are frequent while it is near.
       const isActive = log?.epoch !== seen || register!.heardAgo > LEASE_LIFE - 2 * QUIET_POLL_MS;

@@ -122,7 +122,8 @@ function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
   // JavaScript would round integers beyond 2^53. So the JSON form is built from a copy of the text in which `markLongs` has
   // replaced them with placeholders, and `unmarkLongs` puts their digits back. Each policy keeps its original text.
   const marked = markLongs(text);
-  const [texts, markedTexts] = [splitPolicies(cedar, text), splitPolicies(cedar, marked.text)];
+  const texts = splitPolicies(cedar, text);
+  const markedTexts = splitPolicies(cedar, marked.text);
   if (typeof texts === 'string' || typeof markedTexts === 'string')
     return parseFailure('*', typeof texts === 'string' ? texts : String(markedTexts));
   const policies: CedarPolicy[] = [];

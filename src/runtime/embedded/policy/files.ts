@@ -88,13 +88,15 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   const filesEndingIn = (end: string, from = names): readonly string[] =>
     from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
   if (filesEndingIn('.cedar').length === 0) problems.push('no *.cedar file: write one');
-  const [cedar, schema] = [combineFiles(filesEndingIn('.cedar'), text), combineFiles(filesEndingIn('.cedarschema'), text)];
+  const cedar = combineFiles(filesEndingIn('.cedar'), text);
+  const schema = combineFiles(filesEndingIn('.cedarschema'), text);
   if (schema.text === '') problems.push('no *.cedarschema file: a schema is required to validate the policies');
   const packs = [];
   for (const file of filesEndingIn('.toml')) packs.push({ file, toml: await parseToml(file, text(file), problems) });
   const readJsonFolder = (inner: string): PolicySources['cases'] =>
     filesEndingIn('.json', listFolder(join(folder, inner)) ?? []).map((file) => ({ file, json: json(`${inner}/${file}`) }));
-  const [cases, contracts] = [readJsonFolder('tests'), readJsonFolder('contracts')];
+  const cases = readJsonFolder('tests');
+  const contracts = readJsonFolder('contracts');
   const entities = names.includes('entities.json') ? json('entities.json') : [];
   const reviewers = names.includes('reviewers.json') ? json('reviewers.json') : [];
   if (problems.length > 0) return { ok: false, problems };

@@ -51,8 +51,10 @@ export class CheckpointCheck {
       const report = (detail: string): void => this.#report(size - 1, 'checkpoint', `${what} ${detail}`);
       this.#firstKey ??= key;
       if (key !== undefined && key !== (namedKey ?? this.#firstKey)) report('is signed with a key that no entry names');
-      if (equalBytes(root, range.root())) [this.checkpoint, this.signed] = [note, size];
-      else report('signs a different root: the entries up to here are not those that were signed');
+      if (equalBytes(root, range.root())) {
+        this.checkpoint = note;
+        this.signed = size;
+      } else report('signs a different root: the entries up to here are not those that were signed');
     }
   }
 

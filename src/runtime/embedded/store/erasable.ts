@@ -176,7 +176,8 @@ async function rewriteJournal(
   // the commits to erase that come after the groups visited so far. If a group's end is known and that list does not shrink, the
   // group has none of them and is skipped.
   for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
-    const [end, countBefore] = [groupEnds.get(Number(first)), remainingCommits.length];
+    const end = groupEnds.get(Number(first));
+    const countBefore = remainingCommits.length;
     if (end !== undefined) remainingCommits = remainingCommits.filter((one) => comparePositions(one, end) > 0);
     if (countBefore === 0 || (end !== undefined && remainingCommits.length === countBefore)) continue;
     transaction(database, () => {

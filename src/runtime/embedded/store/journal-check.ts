@@ -105,7 +105,8 @@ export class JournalCheck {
     if (decoded === null || (commit !== this.#lastCommitName && this.#isAwaitingDigest)) this.#markGap();
     // Commit 0 is not a real commit: its entry only declares a new signing key.
     if (decoded === null || decoded.commit === 0) return false;
-    [this.#lastCommitName, this.#isAwaitingDigest] = [commit, true];
+    this.#lastCommitName = commit;
+    this.#isAwaitingDigest = true;
     // An `erasure` entry explains what is missing: old commits that were pruned, or single parts that were erased.
     if (decoded.kind === 'erasure' && body !== null) this.#applyErasure(body, index);
     // A digest entry has the kind `checkpoint`, and names itself as its cause.
@@ -113,7 +114,8 @@ export class JournalCheck {
     if (typeof digests['journal'] !== 'string') return false;
     const { incarnation, commit: sequence, time } = decoded;
     this.#current = { ...(digests as Pick<Digests, 'journal' | 'window'>), incarnation, sequence, index, time };
-    [this.#isAwaitingDigest, this.#hasDigests] = [false, true];
+    this.#isAwaitingDigest = false;
+    this.#hasDigests = true;
     return true;
   }
 
@@ -201,7 +203,9 @@ export class JournalCheck {
    */
   #markGap(): void {
     if (this.#lastWrites.size > 0) this.#lastWrites.clear();
-    [this.#hasGap, this.#isAfterGap, this.#isAwaitingDigest] = [true, true, false];
+    this.#hasGap = true;
+    this.#isAfterGap = true;
+    this.#isAwaitingDigest = false;
   }
 
   #applyErasure(body: Uint8Array, index: number): void {

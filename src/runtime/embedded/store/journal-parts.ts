@@ -90,7 +90,8 @@ export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part
   const saltAt =
     parsed.salts === undefined ? deriveSalts(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
   const parts = contents.map((content, i): Part => {
-    const [salt, text] = [saltAt(i), serializeContent(content)];
+    const salt = saltAt(i);
+    const text = serializeContent(content);
     return { content, salt, text, leaf: hashPart(salt, text) };
   });
   for (const [position, leaf] of parsed.erased ?? []) parts.splice(position, 0, { content: null, salt: '', text: '', leaf });
@@ -109,7 +110,8 @@ export function withoutParts(row: JournalRow, positions: readonly number[], ciph
   const erasedPositions = new Set(positions);
   const writes = [...unpackWrites(row.writes)];
   const inputs: { readonly input: JournalInput; readonly list: List[number][] | null }[] = [];
-  const [salts, erased]: [string[], [number, string][]] = [[], []];
+  const salts: string[] = [];
+  const erased: [number, string][] = [];
   for (const [position, { content, salt, leaf }] of journalParts(row, cipher).entries()) {
     if (content === null || (erasedPositions.has(position) && !('input' in content && content.hasList))) {
       erased.push([position, leaf]);

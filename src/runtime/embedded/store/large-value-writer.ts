@@ -12,8 +12,12 @@ import { LARGE_VALUE_BYTES } from './packing.ts';
 /** Not valid anywhere in JSON, so a reader that bypasses the views cannot mistake a column for a whole one. */
 const PLACEHOLDER = Uint8Array.of(1);
 const DEPTH_MAX = 3;
-const [QUOTE, BACKSLASH] = [0x22, 0x5c];
-const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
 /** Up to this length, a loop finds the end of a string sooner than a native search. */
 const SHORT_STRING_BYTES = 48;
 
@@ -119,7 +123,8 @@ export class LargeValueWriter {
     if (matches.length === 0) return [column, null];
     const parts: Uint8Array[] = [];
     const references: Reference[] = [];
-    let [copied, length] = [0, 0];
+    let copied = 0;
+    let length = 0;
     for (const { start, end, id, depth } of matches) {
       const kept = column.subarray(copied, start - column.byteOffset);
       parts.push(kept, PLACEHOLDER);

@@ -18,7 +18,8 @@ ALTER TABLE record ADD COLUMN value_refs TEXT;
 ALTER TABLE journal ADD COLUMN inputs_refs TEXT;
 ALTER TABLE journal ADD COLUMN writes_refs TEXT;
 `;
-const [QUOTE, BACKSLASH] = [0x22, 0x5c];
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
 
 /** The byte at the offset `at` stands for the value `id`, escaped `depth` times because it is inside that many JSON strings. */
 export type Reference = readonly [at: number, id: number, depth: number];

@@ -214,7 +214,8 @@ export class EntryCheck {
     // Some reports show only the first finding, so one that is no evidence of damage comes last.
     const isHarmless = ({ problem }: LedgerFinding): number => Number(problem === 'pruned');
     const findings = this.#findings.toSorted((a, b) => isHarmless(a) - isHarmless(b) || a.index - b.index);
-    const [root, keys] = [hex(this.range.root()), this.#members.keys()];
+    const root = hex(this.range.root());
+    const keys = this.#members.keys();
     const skipped = this.#skipped > 0 ? { skipped: this.#skipped } : {};
     return { sound: findings.length === 0, entries: this.length, ...erased, pruned, root, keys, findings, ...skipped };
   }
@@ -577,7 +578,8 @@ class PruningCheck {
   readonly #records: PruneRecord[] = [];
 
   next({ index, header, body, pruned }: StoredEntry, count: number): void {
-    const [last, first] = [this.#missing.at(-1), index + 1 - count];
+    const last = this.#missing.at(-1);
+    const first = index + 1 - count;
     if (count > 1) this.collapsed.push([first, index + 1]);
     if (pruned && last?.[1] === first) last[1] += count;
     else if (pruned) this.#missing.push([first, index + 1]);

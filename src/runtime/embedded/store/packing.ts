@@ -197,7 +197,8 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
   for (let commit = 0; at < length; commit++) {
     const writes = bytes.readUInt32LE(at);
     const entries = bytes.readUInt32LE(at + 4);
-    const [fullBytes, windowBytes] = [bytes.readUInt32LE(at + 8), bytes.readUInt32LE(at + 12)];
+    const fullBytes = bytes.readUInt32LE(at + 8);
+    const windowBytes = bytes.readUInt32LE(at + 12);
     at += COMMIT_BYTES;
     const full = fullBytes === NONE ? null : slice(fullBytes);
     const window = windowBytes === NONE ? null : slice(windowBytes);
@@ -266,11 +267,13 @@ export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): R
   for (let at = 0, end = 0; at < bytes.length; at = end) {
     const tableAt = at + WRITE_BYTES + bytes.readUInt32LE(at + 4);
     const keyAt = tableAt + bytes.readUInt32LE(at + 8);
-    const [valueAt, size] = [keyAt + bytes.readUInt32LE(at + 12), bytes.readUInt32LE(at + 16)];
+    const valueAt = keyAt + bytes.readUInt32LE(at + 12);
+    const size = bytes.readUInt32LE(at + 16);
     end = valueAt + (size === DELETE ? 0 : size);
     const table = tables.find((name) => name.length === keyAt - tableAt && name === bytes.toString('latin1', tableAt, keyAt));
     if (table === undefined) continue;
-    const [room, key] = [bytes.toString('utf8', at + WRITE_BYTES, tableAt), bytes.toString('utf8', keyAt, valueAt)];
+    const room = bytes.toString('utf8', at + WRITE_BYTES, tableAt);
+    const key = bytes.toString('utf8', keyAt, valueAt);
     const value = size === DELETE ? null : bytes.toString('utf8', valueAt, end);
     writes.push({ version: bytes.readUInt32LE(at), room, table, key, value });
   }

@@ -59,10 +59,12 @@ function rewrite(database: DatabaseSync, blocks: readonly Block[], collapse: Col
   );
   const hashes = (all: readonly SegmentRow[]): number => all.reduce((sum, { leaves }) => sum + leaves.length, 0);
   if (blocks.length === 1 && hashes(rows) === hashes(stored)) return;
-  const [head, tail] = [blocks[0]!, blocks.at(-1)!];
+  const head = blocks[0]!;
+  const tail = blocks.at(-1)!;
   const { id, live } = head.live > 0 ? head : tail;
   const { data, bytes } = packSegments(rows);
-  const [from, to] = [Math.min(head.first_at, tail.first_at), Math.max(head.last_at, tail.last_at)];
+  const from = Math.min(head.first_at, tail.first_at);
+  const to = Math.max(head.last_at, tail.last_at);
   database.prepare('DELETE FROM archive WHERE id IN (?, ?)').run(head.id, tail.id);
   database
     .prepare('INSERT INTO archive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)')

@@ -102,7 +102,8 @@ function planJournal(
   let bytes = 0;
   const flush = (): void => {
     countBatch(rows, rows.map(journalRowTime).find((time) => time !== undefined) ?? before, 1);
-    [rows, bytes] = [[], 0];
+    rows = [];
+    bytes = 0;
   };
   for (const row of recentRows(database, START)) {
     rows.push(row);

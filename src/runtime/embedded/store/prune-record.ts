@@ -71,7 +71,8 @@ export class Ranges {
 
   /** Returns the range that contains `index`. */
   around(index: number): Range | undefined {
-    let [low, high] = [0, this.#ranges.length];
+    let low = 0;
+    let high = this.#ranges.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#ranges[middle]![0] <= index) low = middle + 1;
@@ -120,11 +121,16 @@ export function keptRows(
   open: ReadonlySet<string>,
 ): { readonly kept: readonly JournalRow[]; readonly removed: number; readonly removedBytes: number } {
   const kept: JournalRow[] = [];
-  let [time, removed, removedBytes] = [since, 0, 0];
+  let time = since;
+  let removed = 0;
+  let removedBytes = 0;
   for (const row of rows) {
     time = journalRowTime(row) ?? time;
     if (time >= before || mentionsOpenWork(row, open)) kept.push(row);
-    else [removed, removedBytes] = [removed + 1, removedBytes + row.inputs.length + row.writes.length];
+    else {
+      removed = removed + 1;
+      removedBytes = removedBytes + row.inputs.length + row.writes.length;
+    }
   }
   return { kept, removed, removedBytes };
 }

@@ -72,7 +72,8 @@ export class RecordReader {
     const nextActor = first('AND room > ?');
     const tables: TableName[] = [];
     for (let row = first('').get(this.#realm, this.#host); row !== undefined;) {
-      const [actor, table] = [String(row['room']), String(row['table'])];
+      const actor = String(row['room']);
+      const table = String(row['table']);
       tables.push([actor, table]);
       row = nextTable.get(this.#realm, this.#host, actor, table) ?? nextActor.get(this.#realm, this.#host, actor);
     }

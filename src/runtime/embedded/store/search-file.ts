@@ -72,7 +72,9 @@ class SqliteSearch implements SearchTables {
   #database: DatabaseSync | null = null;
 
   constructor(path: string, journal: SearchTables['journal'], key: DataKey | null) {
-    [this.name, this.journal, this.#key] = [path, journal, key];
+    this.name = path;
+    this.journal = journal;
+    this.#key = key;
   }
 
   head(): Promise<IndexHead> {
@@ -201,10 +203,8 @@ function open(path: string): DatabaseSync {
  * user cannot change, which would block erasure.
  */
 function createFile(path: string): void {
-  const [{ uid, gid }, file] = [
-    statSync(dirname(path)),
-    openSync(path, constants.O_CREAT | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600),
-  ];
+  const { uid, gid } = statSync(dirname(path));
+  const file = openSync(path, constants.O_CREAT | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600);
   try {
     if (process.getuid?.() === 0 && uid !== 0) fchownSync(file, uid, gid);
   } finally {

@@ -38,7 +38,8 @@ export function collapseSubtrees(
   isRecorded: (index: number) => boolean,
 ): readonly Subtree[] {
   const mayJoin = (left: Subtree, right: Subtree): boolean => {
-    const [size, boundary] = [subtreeSize(right), left.index + 1];
+    const size = subtreeSize(right);
+    const boundary = left.index + 1;
     return (
       right.nodes.length > 0 &&
       subtreeSize(left) === size &&

@@ -126,12 +126,10 @@ function readOnly(path: string, flags: string): string {
  * 4. `finalMounts`: mount each entry of the plan at its final path.
  */
 function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
-  const [writableSources, readOnlyRemounts, readOnlySources, finalMounts]: [string[], string[], string[], string[]] = [
-    [],
-    [],
-    [],
-    [],
-  ];
+  const writableSources: string[] = [];
+  const readOnlyRemounts: string[] = [];
+  const readOnlySources: string[] = [];
+  const finalMounts: string[] = [];
   const directories = [`${STAGE}/tmp`, `${STAGE}/shm`, `${STAGE}/dev`];
   const files: string[] = [];
   const createInStage = (path: string, isDirectory: boolean): string => {

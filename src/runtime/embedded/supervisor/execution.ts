@@ -181,7 +181,8 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     const problems = [warning, releaseSandbox?.() ?? ''].filter((text) => text !== '');
     releaseSandbox = undefined;
     if (isSandboxReady) for (const text of problems) stderr.add(Buffer.from(`skein: ${text}\n`));
-    const [out, err] = [stdout.take(), stderr.take()];
+    const out = stdout.take();
+    const err = stderr.take();
     if (stopReason === null && !isSandboxReady) {
       if (tries < SETUP_ATTEMPTS_MAX) return retrySetup();
       stopReason = 'not-started';

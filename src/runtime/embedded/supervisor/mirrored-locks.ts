@@ -33,7 +33,8 @@ export class MirroredLocks {
   take(names: readonly string[]): () => void {
     const released: string[] = [];
     for (const name of names) {
-      const [real, view] = [join(this.#real, name), join(this.#view, name)];
+      const real = join(this.#real, name);
+      const view = join(this.#view, name);
       for (const [path, other] of [
         [view, real],
         [real, view],

@@ -143,7 +143,11 @@ async function listProcesses(withMarks: boolean, pids: readonly number[] | null)
     return existing.flatMap((pid) => {
       const fields = Number.isInteger(pid) ? stat(pid) : null;
       if (fields === null || fields[35] === THREAD_EXIT_SIGNAL) return [];
-      const [state, parent, group, start, pages] = [fields[0], fields[1], fields[2], fields[19]!, fields[21]];
+      const state = fields[0];
+      const parent = fields[1];
+      const group = fields[2];
+      const start = fields[19]!;
+      const pages = fields[21];
       const before = previousScan.get(pid);
       const mark = before?.start === start ? before.mark : readMark(pid);
       const bytes = Number(pages) * PAGE_BYTES;

@@ -73,7 +73,8 @@ export class StateView {
         for (const suffix of ['-wal', '-shm'])
           collectErrors(() => fs.writeFileSync(join(this.#history, name + suffix), '', { flag: 'wx', mode: 0o600 }));
     for (const name of this.#names().filter((each) => !NEVER_COPIED.test(each))) {
-      const [real, view] = [this.#storedAt(name), join(this.view, name)];
+      const real = this.#storedAt(name);
+      const view = join(this.view, name);
       const entry = entryAt(real);
       if (entry?.isSymbolicLink() === true) {
         // A link to a guarded file becomes a copy. A link to a login file is synchronized with its target. Any other link stays a
@@ -155,7 +156,8 @@ export class StateView {
     const newDatabases = isFinal ? names.filter((name) => DATABASE.test(name) && entryAt(this.#storedAt(name)) === null) : [];
     const problems = names.flatMap((name) =>
       collectErrors(() => {
-        const [real, view] = [this.#storedAt(name), join(this.view, name)];
+        const real = this.#storedAt(name);
+        const view = join(this.view, name);
         if (entryAt(view)?.isDirectory() === true) {
           if (isFinal) inDirectory(this.#history, (directory) => copyTree(view, join(directory, name)));
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
@@ -176,7 +178,8 @@ export class StateView {
   #syncFile(name: string, real: string, view: string): void {
     const versions = { real: fileVersion(real), view: fileVersion(view) };
     const synced = this.#syncedVersions.get(name) ?? { real: null, view: null };
-    const [viewChanged, realChanged] = [versions.view !== synced.view, versions.real !== synced.real];
+    const viewChanged = versions.view !== synced.view;
+    const realChanged = versions.real !== synced.real;
     if (!viewChanged && !realChanged) return;
     if (this.#syncLogin(name, { real, view }, versions)) return;
     if (versions.real === versions.view) this.#syncedVersions.set(name, versions);

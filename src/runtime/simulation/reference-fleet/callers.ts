@@ -242,7 +242,9 @@ export class Callers {
     this.#pendingOperations += 1;
     timeline.after(50 + random.below(1500), () => {
       const register = random.below(REGISTERS);
-      const [op, value, expected] = [`${caller}/${remaining}`, 1 + random.below(5), random.below(6)];
+      const op = `${caller}/${remaining}`;
+      const value = 1 + random.below(5);
+      const expected = random.below(6);
       const does = (['read', 'write', 'cas', 'read'] as const)[random.below(4)]!;
       const input: RegisterOperation = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
       const calledAt = timeline.now;

@@ -58,7 +58,10 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
   let lastEffects: Effects | null = null;
   let lastWrapper: Effects | null = null;
   const cachedWrapper = (out: Effects): Effects => {
-    if (out !== lastEffects || lastWrapper === null) [lastEffects, lastWrapper] = [out, wrapEffects(out)];
+    if (out !== lastEffects || lastWrapper === null) {
+      lastWrapper = wrapEffects(out);
+      lastEffects = out;
+    }
     return lastWrapper;
   };
   const wrapEffects = (out: Effects): Effects => ({

@@ -407,7 +407,8 @@ export class FleetWorld implements Scenario {
   /** Stalls the links one after another and releases them in a different order. */
   #clogLinks(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
     for (const [from, to] of links) {
-      const [begins, ends] = [random.below(lasts), lasts + random.below(lasts)];
+      const begins = random.below(lasts);
+      const ends = lasts + random.below(lasts);
       this.simulation.timeline.after(begins, () => {
         if (this.simulation.faults === this.simulation.stormFaults)
           this.#network.clog(this.#addresses[from]!, this.#addresses[to]!, this.simulation.now + ends - begins);

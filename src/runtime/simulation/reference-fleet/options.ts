@@ -123,7 +123,8 @@ export function drawFleet(request: FleetRequest): FleetOptions {
 function drawClocks(random: Random, hosts: number, without: readonly FaultClass[]): FleetOptions['clocks'] {
   const spread = [0, 50, CLOCK_OFFSET_MAX, CLOCK_OFFSET_MAX][random.below(4)]!;
   return Array.from({ length: hosts }, () => {
-    const [offset, ppm] = [random.below(2 * spread + 1) - spread, random.below(201) - 100];
+    const offset = random.below(2 * spread + 1) - spread;
+    const ppm = random.below(201) - 100;
     return without.includes('clock') ? { offset: 0, ppm: 0 } : { offset, ppm };
   });
 }

@@ -49,7 +49,9 @@ export async function openMemoryAccess(
   const matched = signal.aborted ? null : await Promise.race([sendToRun({ verb: 'match' }), stopped]);
   if (matched?.ok !== true) return NO_MEMORY;
   const memories = matched['found'] as readonly MemoryNote[];
-  const [socket, command, config] = [join(temp, 'memory.sock'), join(scratch, 'skein-memory'), join(scratch, 'mcp.json')];
+  const socket = join(temp, 'memory.sock');
+  const command = join(scratch, 'skein-memory');
+  const config = join(scratch, 'mcp.json');
   // The socket path is written into a script, because MCP clients do not pass their environment to servers.
   writeFileSync(command, `#!/bin/sh\nexec ${[process.execPath, MCP_SERVER_PATH, socket].map(shellWord).join(' ')}\n`, {
     mode: 0o700,

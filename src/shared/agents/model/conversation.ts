@@ -117,8 +117,10 @@ export async function runConversation(
     let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
     messages.push(...latest);
     // If no old result was left, drop `prefix` from the instructions. Otherwise keep later requests below the rejected size.
-    if (dropped === 0) [dropped, instructions] = [instructions.length - INSTRUCTIONS.length, INSTRUCTIONS];
-    else charsMax = rejectedChars - 1;
+    if (dropped === 0) {
+      dropped = instructions.length - INSTRUCTIONS.length;
+      instructions = INSTRUCTIONS;
+    } else charsMax = rejectedChars - 1;
     dropped ||= fitHistory(messages, rejectedChars - 1)?.chars ?? 0;
     if (dropped > 0) io.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
     return dropped > 0;

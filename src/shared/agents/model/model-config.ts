@@ -197,7 +197,9 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
   };
   const micros = (usd: string): number => Math.round(Number(usd) * 1e6);
   const [input, output] = (option('--price') ?? '').split('/').map(micros);
-  const [read, write, context] = [option('--cache-read-price'), option('--cache-write-price'), option('--context')];
+  const read = option('--cache-read-price');
+  const write = option('--cache-write-price');
+  const context = option('--context');
   const cachePrices = {
     ...(read === null ? {} : { cacheRead: micros(read) }),
     ...(write === null ? {} : { cacheWrite: micros(write) }),

@@ -36,7 +36,8 @@ const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window o
 export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
   const shortened = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
-  let [saved, kept] = [0, 0];
+  let saved = 0;
+  let kept = 0;
   let dropRange: { from: number; chars: number } | null = null;
   for (let at = messages.length - 1; at > 0; at--) {
     const size = messageChars(shortened[at]!);
@@ -55,7 +56,8 @@ export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange
 export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_CHARS_MAX): Pruned | null {
   const before = historyChars(messages);
   if (before <= charsMax) return null;
-  let [size, count] = [before, 0];
+  let size = before;
+  let count = 0;
   const latest = messages.findLastIndex(({ role }) => role === 'assistant');
   for (const [at, message] of messages.entries()) {
     // While dropping results that the model has seen, shrink to half the limit. Otherwise every later request would trim again
@@ -114,7 +116,8 @@ function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
     return later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input);
   if (targetPath(later) !== targetPath(earlier)) return false;
   if (later.tool === 'write' || later.tool === 'remove') return true;
-  const [was, now] = [lineRange(earlier), lineRange(later)];
+  const was = lineRange(earlier);
+  const now = lineRange(later);
   return later.tool === 'read' && now.from <= was.from && now.to >= was.to;
 }
 

@@ -54,7 +54,8 @@ export class Normaliser {
     if (stream.skipping) {
       const start = text.indexOf('\n') + 1;
       if (start === 0) return [];
-      [text, stream.skipping] = [text.slice(start), false];
+      text = text.slice(start);
+      stream.skipping = false;
     }
     const end = text.lastIndexOf('\n');
     if (end >= 0) {
@@ -66,7 +67,8 @@ export class Normaliser {
     if (!stream.isJson && stream.partial.length > BLOCK_MAX) this.#endLine(name);
     if (stream.partial.length > JSON_LINE_MAX) {
       this.#add({ type: 'truncated', text: `a line longer than ${JSON_LINE_MAX / 2 ** 20} MiB was not recorded` });
-      [stream.partial, stream.skipping] = ['', true];
+      stream.partial = '';
+      stream.skipping = true;
     }
     return this.#takeEntries();
   }

@@ -38,7 +38,8 @@ export class TranscriptWriter {
       const data = Buffer.from(`${this.#isTorn ? '\n' : ''}${this.#lost > 0 ? line({ type: 'truncated', text }) : ''}${lines}`);
       this.#isTorn = true;
       for (let done = 0; done < data.length;) done += writeSync(file, data, done);
-      [this.#isTorn, this.#lost] = [false, 0];
+      this.#isTorn = false;
+      this.#lost = 0;
     } catch (error) {
       this.#lost += entries.length;
       this.#cause = (error as Error).message;

@@ -85,7 +85,8 @@ function layerDownloadCaches(
   temp: string,
   warm: WarmCaches,
 ): void {
-  const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
+  const home = env.HOME ?? homedir();
+  const cache = userCacheHome(env);
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
   const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
   const movedMaven = mavenRepository(env, repository);
@@ -215,7 +216,8 @@ function openGoSeed(store: string): string {
 async function addToGoSeed(from: string, seed: string): Promise<void> {
   for (const group of namesIn(from).filter((name) => /^[0-9a-f]{2}$/.test(name)))
     for (const entry of await readdir(join(from, group), { withFileTypes: true }).catch(() => [])) {
-      const [source, target] = [join(from, group, entry.name), join(seed, group, entry.name)];
+      const source = join(from, group, entry.name);
+      const target = join(seed, group, entry.name);
       if (!entry.isFile() || !GO_ENTRY.test(entry.name)) continue;
       mkdirSync(dirname(target), { recursive: true });
       // A scratch directory is in the same store as the seed, so its entries can be moved instead of copied.

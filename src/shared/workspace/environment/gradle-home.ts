@@ -15,7 +15,8 @@ export const gradleHome = (env: Env): string => env.GRADLE_USER_HOME || join(env
  * select it. An existing one may have been modified by a program, so nothing is written to it again.
  */
 export async function privateGradleHome(env: Env, temp: string): Promise<Record<string, string>> {
-  const [user, own] = [gradleHome(env), join(temp, 'gradle-home')];
+  const user = gradleHome(env);
+  const own = join(temp, 'gradle-home');
   const isNew = await mkdir(own).then(
     () => true,
     () => false,

@@ -50,7 +50,8 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
   let hasCopied = false;
 
   const visit = async (directory: string): Promise<void> => {
-    const [source, copy] = [join(from, directory), join(to, directory)];
+    const source = join(from, directory);
+    const copy = join(to, directory);
     const entries = (tryRead(() => fs.readdirSync(source, { withFileTypes: true })) ?? []).filter(
       ({ name }) => !rules.skips(join(directory, name)),
     );
@@ -58,7 +59,8 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
     const extra = new Set(await ensureUsableDirectory(copy));
     const files: string[] = [];
     for (const entry of entries) {
-      const [sourcePath, destination] = [`${source}/${entry.name}`, `${copy}/${entry.name}`];
+      const sourcePath = `${source}/${entry.name}`;
+      const destination = `${copy}/${entry.name}`;
       if (entry.isDirectory()) await visit(join(directory, entry.name));
       else if (entry.isFile()) files.push(entry.name);
       else if (!entry.isSymbolicLink()) continue;

@@ -116,7 +116,8 @@ export class PrivateCopies {
   intoCheckout(path: string, top: string): Promise<void> {
     return this.#serialized(path, async () => {
       const linked = new Set<string>();
-      const [from, to] = [realpathSync.native(path), join(this.#checkout.clone, relative(top, path))];
+      const from = realpathSync.native(path);
+      const to = join(this.#checkout.clone, relative(top, path));
       mkdirSync(dirname(to), { recursive: true });
       await mirror(from, to, {}, this.#rules({ path, from, to, top, linked, modules: this.#checkout.clone }));
       await this.#updateAll(linked, top);
@@ -271,7 +272,8 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
   const abandoned: string[] = [];
   const others = namesIn(pool).map((name) => ({ name, usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0 }));
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
-    const [other, owner] = [join(pool, name), readText(join(pool, name, 'owner'))];
+    const other = join(pool, name);
+    const owner = readText(join(pool, name, 'owner'));
     // A set is named by the hash of its owner. A mismatch means that another process has renamed the set to take it over, and has
     // not written `owner` yet. The directory's ctime shows when that happened.
     const isOwned = setName(owner) === name;

@@ -37,7 +37,8 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
     listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => null),
     signingKeyFiles(top),
   ]);
-  const [known, ignored] = [listed ?? [], listed === null || listedIgnored === null ? ['./'] : listedIgnored];
+  const known = listed ?? [];
+  const ignored = listed === null || listedIgnored === null ? ['./'] : listedIgnored;
   // With `-t`, git prefixes each path with a status letter and a space. `?` means untracked.
   const tracked = new Set(known.filter((line) => !line.startsWith('?')).map((line) => line.slice(2)));
   const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));

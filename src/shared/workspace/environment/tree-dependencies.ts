@@ -23,7 +23,8 @@ import { createsEnvironment } from './python-environment.ts';
 export type { DependencyProblem, DependencyRequest } from './install/request.ts';
 
 export async function provideDependencies(request: DependencyRequest): Promise<TreeDependencies> {
-  const [clone, repository] = [realpathSync.native(request.clone), realpathSync.native(request.repository)];
+  const clone = realpathSync.native(request.clone);
+  const repository = realpathSync.native(request.repository);
   const installing: InstallContext = {
     ...request,
     clone,

@@ -39,7 +39,8 @@ export async function applyCommitRules(
   // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for the user's branch.
   const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
   for (const [i, { task, was, commit }] of plan.commits.entries()) {
-    const [before, draft] = [await readCommit(io, was, inside), await readCommit(io, commit, inside)];
+    const before = await readCommit(io, was, inside);
+    const draft = await readCommit(io, commit, inside);
     const message = before.tree === draft.tree ? undefined : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
     drafts.push({ ...draft, task, parent: draft.parents[0]!, message: message ?? draft.message });
   }

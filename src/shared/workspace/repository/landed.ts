@@ -20,14 +20,18 @@ export class RunHistory {
   /** Returns null if the run has no branch. */
   static async read(io: GitIo, top: string, run: string): Promise<RunHistory | null> {
     const repository = await repositoryAt(io, top);
-    const [tip, base] = [await readRef(io, repository, runBranchRef(run)), await readRef(io, repository, baseRef(run))];
+    const tip = await readRef(io, repository, runBranchRef(run));
+    const base = await readRef(io, repository, baseRef(run));
     if (tip === null) return null;
     const since: RunHistory['since'] = (...range) => readLog(io, repository, [...range, ...(base === null ? [] : [`^${base}`])]);
     return new RunHistory(tip, base, await since('--first-parent', tip), since);
   }
 
   private constructor(tip: string, base: string | null, commits: readonly LoggedCommit[], since: RunHistory['since']) {
-    [this.tip, this.base, this.commits, this.since] = [tip, base, commits, since];
+    this.tip = tip;
+    this.base = base;
+    this.commits = commits;
+    this.since = since;
     this.landings = commits.flatMap((commit) => parseLanding(commit).map(({ task }) => ({ ...commit, task })));
   }
 }

@@ -164,7 +164,8 @@ export async function collectTree(io: GitIo, places: Places, collection: Collect
  */
 function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
   if (derived.length === 0 || spec.claims.length === 0) return () => true;
-  const [isDerived, isClaimed] = [matchesAny(derived), matchesAny(spec.claims)];
+  const isDerived = matchesAny(derived);
+  const isClaimed = matchesAny(spec.claims);
   return (path) => isClaimed(path) || !isDerived(path);
 }
 

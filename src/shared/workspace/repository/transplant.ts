@@ -62,7 +62,9 @@ export class Transplant {
   readonly #resolvedPaths = new Set<string>();
 
   constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
-    [this.#io, this.#options, this.#plan] = [io, options, plan];
+    this.#io = io;
+    this.#options = options;
+    this.#plan = plan;
   }
 
   /**
@@ -72,7 +74,8 @@ export class Transplant {
    * conflicting files are picked.
    */
   async pick(commit: string, onto: string): Promise<TransplantResult> {
-    const [io, options] = [this.#io, this.#options];
+    const io = this.#io;
+    const options = this.#options;
     const original = await readCommit(io, commit, options);
     const [parent, merged] = original.parents as [string, string?];
     if (parent === onto && merged === undefined) return { ok: true, commit };
@@ -103,7 +106,8 @@ export class Transplant {
    * `other` contains under different ids. If the ordinary merge conflicts, each of those is tried as the merge base.
    */
   async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<TransplantResult> {
-    const [io, options] = [this.#io, this.#options];
+    const io = this.#io;
+    const options = this.#options;
     if (await contains(io, options, head, other)) return { ok: true, commit: head };
     if (await contains(io, options, other, head)) return { ok: true, commit: other };
     let merged = await mergeCommits(io, options, head, other);
@@ -131,7 +135,8 @@ export class Transplant {
    * 3. Take the conflicting paths, and those that were resolved earlier, from `source`.
    */
   async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
-    const [io, options] = [this.#io, this.#options];
+    const io = this.#io;
+    const options = this.#options;
     const { tip, upstream, leftOut, heads = [], committer } = this.#plan;
     const conflicts = merged.ok ? [] : merged.conflicts;
     const paths = new Set([...conflicts, ...this.#resolvedPaths]);

@@ -82,7 +82,9 @@ export async function mergeDisjoint(
     );
     const entries = new Map(ourEntries);
     for (const name of new Set([...baseEntries.keys(), ...theirEntries.keys()])) {
-      const [baseEntry, ourEntry, theirEntry] = [baseEntries.get(name), ourEntries.get(name), theirEntries.get(name)];
+      const baseEntry = baseEntries.get(name);
+      const ourEntry = ourEntries.get(name);
+      const theirEntry = theirEntries.get(name);
       if (isSame(baseEntry, theirEntry)) continue;
       if (isSame(baseEntry, ourEntry)) {
         if (theirEntry === undefined) entries.delete(name);

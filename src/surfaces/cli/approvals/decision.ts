@@ -17,7 +17,8 @@ export async function decideMessages(
   surface: Surface,
 ): Promise<Reply> {
   const review = ['skein review', ...locationArguments(flags)].join(' ');
-  const [{ flows, unreadable }, comment] = [waiting, flags.text('message') ?? ''];
+  const { flows, unreadable } = waiting;
+  const comment = flags.text('message') ?? '';
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
   if (count === 0) throw failure('refused', 'no message waits for approval', review, unreadable);
   // Even a single message must be named, because it may have arrived after the operator last reviewed the list.

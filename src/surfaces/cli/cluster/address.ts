@@ -68,7 +68,8 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     );
   }
   const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
-  const [seconds, partitions] = [flags.number('lease-seconds'), flags.number('partitions')];
+  const seconds = flags.number('lease-seconds');
+  const partitions = flags.number('partitions');
   const value = {
     ...address.value,
     labels: Object.fromEntries(flags.values<Pair>('label')),

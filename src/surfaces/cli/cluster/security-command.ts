@@ -21,7 +21,8 @@ type Report = readonly [document: object, lines: readonly string[]];
 export async function clusterCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const refuse = (what: string, next = 'skein help cluster'): Error => failure('usage', what, next);
   const [action = 'members', node] = flags.words;
-  const [ttl, to] = [flags.number('ttl-seconds'), flags.text('to')];
+  const ttl = flags.number('ttl-seconds');
+  const to = flags.text('to');
   if (!ACTIONS.includes(action)) throw refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
   if (action === 'revoke' && node === undefined) throw refuse('skein cluster revoke needs a node', 'skein cluster members');
   if (action !== 'revoke' && node !== undefined) throw refuse(`skein cluster ${action} takes no argument`);

@@ -44,7 +44,9 @@ export async function settleAll(
   flags: Parsed,
   surface: Surface,
 ): Promise<Reply> {
-  const [stores, { unreadable }, isFiltered] = [allStores(all), all, Object.keys(filter).length > 0];
+  const stores = allStores(all);
+  const { unreadable } = all;
+  const isFiltered = Object.keys(filter).length > 0;
   const plan = await planLetters(stores, filter);
   const lines = [...planLines(plan, action), ...unreadable];
   if (flags.on('dry-run'))

@@ -36,7 +36,8 @@ interface Listing {
  * the letters of `main` if there is one, and otherwise those of all `hosts`. `json` is where a JSON document goes, or null for text.
  */
 export async function listLetters(stores: LetterStores, filter: LetterFilter, json: Terminal | null): Promise<Reply | ExitCode> {
-  const [{ unreadable }, isFiltered] = [stores, Object.keys(filter).length > 0];
+  const { unreadable } = stores;
+  const isFiltered = Object.keys(filter).length > 0;
   const all = await readListings(stores, isFiltered ? filter : null, json === null ? SHOWN_MAX : PART);
   const [main, hosts] = stores.main === null ? [null, all] : [all[0]!, all.slice(1)];
   const listed = main === null ? hosts : [main];
@@ -149,7 +150,8 @@ function listText({ run, letters, keys }: Listing, style: Style): string[] {
 }
 
 function failureText(letter: host.DeadLetter): string {
-  const [step, isThrown] = [letter.resume?.step, failureKind(letter) === 'thrown'];
+  const step = letter.resume?.step;
+  const isThrown = failureKind(letter) === 'thrown';
   // A long `detail` was shortened when it was stored.
   const message = isThrown && letter.error!.message.length > letter.detail.length ? letter.error!.message : letter.detail;
   return `${failureName(letter)}${step === undefined || !isThrown ? '' : ` in "${operationName(step)}"`}: ${message}`;

@@ -28,7 +28,8 @@ const BYTES_SHOWN_MAX = 4000;
 
 export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply | ExitCode> {
   const [action = 'list', keySuffix] = flags.words;
-  const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
+  const isAll = flags.on('all');
+  const isDryRun = flags.on('dry-run');
   // Where a retry starts in the handler. `--from` names a step, and `--restart` gives an empty string, which repeats all steps.
   // Undefined continues at the step that failed.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
@@ -53,7 +54,9 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
     if (action === 'list') return listLetters(stores, filter, wantsJson(surface, flags.on('json')) ? surface.stdout : null);
     const found = await findLetter(stores, keySuffix!);
     const plan = action === 'drop' ? null : await planRetry(found, from);
-    const [{ store, letter }, run, retry] = [found, found.store.host, plan && { retry: plan }];
+    const { store, letter } = found;
+    const run = found.store.host;
+    const retry = plan && { retry: plan };
     if (action === 'show' || isDryRun)
       return {
         document: { schema: 'skein.dead-letter.v1', run, letter: withTimes(letter), ...retry },

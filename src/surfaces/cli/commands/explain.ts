@@ -24,7 +24,8 @@ const TIME_CELLS = 7;
 
 export async function explainCommand(given: Parsed, surface: Surface): Promise<Reply> {
   const flags = await withChosenRun(given, surface);
-  const [subject, named] = [flags.words.at(-1), flags.words.at(-2) ?? flags.text('run')];
+  const subject = flags.words.at(-1);
+  const named = flags.words.at(-2) ?? flags.text('run');
   if (flags.words.length === 2 && flags.text('run') !== null)
     throw failure('usage', 'the run is given twice: as an argument and with --run', 'remove one of them');
   if (subject === undefined)
@@ -37,7 +38,8 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
     explainSubject(one, subject, named, flags.text('user')),
   );
   const { run, lines, left, task, mismatches = [] } = explained;
-  const [isHalt, start] = [subject.startsWith('halt/'), lines[0]!.at];
+  const isHalt = subject.startsWith('halt/');
+  const start = lines[0]!.at;
   const text: Reply['text'] = (style) => {
     // A subject that only Skein's own agents handled has no story.
     const story = isHalt || flags.on('trace') ? [] : storyOf(explained);

@@ -57,7 +57,8 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   const [action = 'list', name, argument] = flags.words;
   const failUsage = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   const found = await deployment.flows();
-  const [{ flows, unreadable }, home] = [found, deployment.kind === 'directory' ? deployment.home : null];
+  const { flows, unreadable } = found;
+  const home = deployment.kind === 'directory' ? deployment.home : null;
   const place = home ?? 'the cluster';
   if (action === 'list') {
     const document = { schema: 'skein.flows.v1', home, flows: flows.map(flowDocument), unreadable };
@@ -195,7 +196,8 @@ async function replay(
   const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
   if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
   const replayAgents = isOfFleet ? (await import('../../../features/fleet/replay.ts')).replayAgents : replayFlow;
-  const [options, agent] = [{ home, canary: next, ...range }, flags.text('agent')];
+  const options = { home, canary: next, ...range };
+  const agent = flags.text('agent');
   const replaying =
     fleet?.replay(agent === null ? options : { ...options, agent }) ?? replayAgents({ ...options, name, agents: chosen });
   const result = await replaying.catch((error: unknown) => {
@@ -271,7 +273,8 @@ function statisticsRow(
   time: Pick<AgentStatus, 'p95' | 'slo'>,
   held = 0,
 ): Cell[] {
-  const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
+  const failed = sum(agents, 'failed');
+  const isLate = time.slo !== null && time.p95 !== null && time.p95 > time.slo;
   const target = time.slo === null ? '' : ` (target ${formatDuration(time.slo)})`;
   return [
     { text: clean(name), tone: 'strong' },

@@ -66,7 +66,8 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   await Promise.race([models.drain(), secondSignal]);
   stopPainting();
   if (surface.stderr.isTTY) painter.clear();
-  const [all, sums] = [models.servers(), sumServerCounters(models)];
+  const all = models.servers();
+  const sums = sumServerCounters(models);
   await models.close();
   const document = { schema: 'skein.models.v1', url, ...sums, refused: models.refused(), servers: all };
   return { document, text: (outputStyle) => [modelsLine(models, outputStyle)] };

@@ -241,7 +241,8 @@ async function grantOrAccept(
   }
   const limits = parseLimits(flags.all('limit'));
   if (limits === null) throw usageError('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
-  const [actions, resources] = [flags.all('action'), flags.all('resource')];
+  const actions = flags.all('action');
+  const resources = flags.all('resource');
   if (actions.length === 0 || resources.length === 0)
     throw usageError('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };

@@ -16,7 +16,8 @@ export function postmortemCommand(flags: Parsed, surface: Surface): Promise<Exit
 }
 
 async function postmortem(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [named, period] = [flags.words[0] ?? null, unwrap(readPeriod(flags, surface.now(), EXAMPLE))];
+  const named = flags.words[0] ?? null;
+  const period = unwrap(readPeriod(flags, surface.now(), EXAMPLE));
   return operateOnHistory(flags, surface, ledgerTarget(named), async (deployment) => {
     const report = await deployment.postmortem(named, period);
     const subject = named ?? (deployment.kind === 'postgres' ? (await deployment.link()).fleet.name : null);

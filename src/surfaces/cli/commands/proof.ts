@@ -19,7 +19,8 @@ import { readFileOrObject } from './verify-output.ts';
 const ACTION_LABELS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
 
 export async function proofCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const [id, file] = [flags.words[0], flags.text('check')];
+  const id = flags.words[0];
+  const file = flags.text('check');
   if ((id === undefined) === (file === null))
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
   const sender = flags.text('sender');

@@ -13,7 +13,9 @@ import { parseAge } from '../../../operations/age.ts';
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
 
 export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [age, host, dryRun] = [flags.text('older-than')!, flags.words[0] ?? null, flags.on('dry-run')];
+  const age = flags.text('older-than')!;
+  const host = flags.words[0] ?? null;
+  const dryRun = flags.on('dry-run');
   const ageMs = parseAge(age);
   if (ageMs === null) throw failure('usage', `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`, EXAMPLE);
   if (host !== null && flags.on('all')) throw failure('usage', 'name one host or pass --all, not both', EXAMPLE);

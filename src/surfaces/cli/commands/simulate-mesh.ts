@@ -22,7 +22,9 @@ export async function simulateMeshCommand(flags: Parsed, surface: Surface): Prom
   if (inapplicable !== undefined)
     throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
   const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
-  const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];
+  const seed = flags.text('seed') ?? '1';
+  const protocol = flags.on('protocol');
+  const warmUp = number('warm-up');
   const total = warmUp + number('operations');
   const { stderr } = surface;
   const onProgress = (done: number): void =>

@@ -27,7 +27,8 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
   const { checkers } = SIMULATION;
-  const [seeds, trace] = [flags.number('seeds') ?? 1, flags.on('trace')];
+  const seeds = flags.number('seeds') ?? 1;
+  const trace = flags.on('trace');
   const request = readRequest(flags, seeds);
   const incidentCount = request.only === undefined ? 0 : SIMULATION.incidents(request);
   const outOfRange = request.only?.find((index) => index >= incidentCount);
@@ -41,7 +42,8 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   const runs: { seed: string; hash: string; events: number; simulatedMs: number; violations: number }[] = [];
   let first: SimulatedSeed | null = null;
   let failed: Failed | null = null;
-  let [failures, events] = [0, 0];
+  let failures = 0;
+  let events = 0;
   const hashes = createHash('sha256');
   for (let n = 0; n < seeds; n++) {
     // With `--seeds`, the seeds count up from the number in `--seed`. A single seed may be any text.
@@ -153,9 +155,12 @@ function readRequest(flags: Parsed, seeds: number): FleetRequest {
   if (misplaced !== undefined) throw usageError(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const seed = flags.text('seed') ?? '1';
   if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) throw usageError(`--seeds needs a numeric --seed to count from, got "${seed}"`);
-  const [without, only] = [flags.value<FaultClass[]>('without') ?? [], flags.value<number[]>('only')];
+  const without = flags.value<FaultClass[]>('without') ?? [];
+  const only = flags.value<number[]>('only');
   if (seeds > 1 && only !== null && only.length > 0) throw usageError('--only applies to a single seed: remove --seeds');
-  const [hosts, agents, storm] = [flags.number('hosts'), flags.number('agents'), flags.number('storm')];
+  const hosts = flags.number('hosts');
+  const agents = flags.number('agents');
+  const storm = flags.number('storm');
   return {
     seed,
     ...(hosts === null ? {} : { hosts }),

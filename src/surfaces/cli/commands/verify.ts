@@ -20,16 +20,16 @@ import { verifyOnceSigned } from './first-signature.ts';
 import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './verify-output.ts';
 
 export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
+  const ledger = flags.words[0] ?? null;
+  const all = flags.on('all');
+  const entry = flags.text('proof');
   // Opens the selected deployment, which is either a state directory or a cluster.
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
     // `--against` and `--since` name checkpoints that were saved earlier, and `--keys` the public keys to trust.
-    const [against, keys] = [
-      await readFileOrObject(surface, flags.text('since') ?? flags.text('against')),
-      await readFileOrObject(surface, flags.text('keys')),
-    ];
+    const against = await readFileOrObject(surface, flags.text('since') ?? flags.text('against'));
+    const keys = await readFileOrObject(surface, flags.text('keys'));
     const verify = (): Promise<Verification> =>
       deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
     if (flags.on('checkpoint'))

@@ -92,7 +92,8 @@ function checkLines({ name, command, directory, kind, timeout, source }: Prepare
 export function changedLines(existing: string, generated: string): string[] {
   const significantLines = (text: string): string[] =>
     text.split('\n').filter((line) => line.trim() !== '' && !line.trimStart().startsWith('#'));
-  const [old, fresh] = [significantLines(existing), significantLines(generated)];
+  const old = significantLines(existing);
+  const fresh = significantLines(generated);
   return [
     ...fresh.filter((line) => !old.includes(line)).map((line) => `+ ${line}`),
     ...old.filter((line) => !fresh.includes(line)).map((line) => `- ${line}`),

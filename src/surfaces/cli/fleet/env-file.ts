@@ -53,7 +53,8 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
 /** Parses `NAME=VALUE` lines. Warnings never quote a value, because it may be a secret. */
 function parse(text: string, path: string): [string, string][] {
   const entries: [string, string][] = [];
-  let [line, problems] = [1, 0];
+  let line = 1;
+  let problems = 0;
   const warn = (what: string): void => {
     if ((problems += 1) <= WARNINGS_MAX) warnOnce(`line ${line} of ${path} ${what}`);
   };

@@ -30,7 +30,8 @@ export interface ServiceSettings {
 }
 
 export function serviceSettings(flags: Parsed, surface: Surface): Outcome<ServiceSettings> {
-  const [seconds, address] = [flags.number('drain-seconds') ?? DRAIN_SECONDS, flags.value<Address>('listen')];
+  const seconds = flags.number('drain-seconds') ?? DRAIN_SECONDS;
+  const address = flags.value<Address>('listen');
   const cluster = nodeOptions(flags, surface);
   return cluster.ok ? { ok: true, value: { drainMs: Math.round(seconds * 1000), address, cluster: cluster.value } } : cluster;
 }

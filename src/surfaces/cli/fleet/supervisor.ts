@@ -16,7 +16,8 @@ import { FileWatcher } from './file-watcher.ts';
 const SAME_SIGNAL_MS = 50;
 const CLOSE_MS = 1_000;
 // Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's store.
-const [OPEN_ATTEMPTS, OPEN_RETRY_MS] = [5, 200];
+const OPEN_ATTEMPTS = 5;
+const OPEN_RETRY_MS = 200;
 
 interface SupervisorOptions {
   readonly home: string;

@@ -31,7 +31,8 @@ export async function inEachFleet<T extends FleetResult>(
   act: (users: ServedUsers, user: string) => Promise<T>,
 ): Promise<FleetResults<T>> {
   const user = flags.text('user')!;
-  const [cluster, named] = [unwrap(readClusterAddress(flags, surface)), flags.text('fleet')];
+  const cluster = unwrap(readClusterAddress(flags, surface));
+  const named = flags.text('fleet');
   const home = unwrap(resolveHome(flags, surface, { create: cluster !== null }));
   const { names, unreadable } =
     named !== null || cluster !== null ? { names: [named ?? undefined], unreadable: [] } : await fleetsIn(home, flags, surface);

@@ -139,7 +139,8 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
       ),
     );
   if (unknown !== undefined) {
-    const [requestedScope, running] = [displayName(scope), unknown.map(displayName)];
+    const requestedScope = displayName(scope);
+    const running = unknown.map(displayName);
     const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
     const what = `nothing that is running matches ${requestedScope}, so nothing was stopped${hint(requestedScope, running)}${runningList}`;
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(requestedScope)}`);

@@ -43,7 +43,9 @@ type Body = RecordedDecision['body'];
  * - those of Skein's built-in agents (named `skein-...`), except failures.
  */
 export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
-  const [agent, message, type] = [stringOrNull(body['agent']), stringOrNull(body['message']), stringOrNull(body['took'])];
+  const agent = stringOrNull(body['agent']);
+  const message = stringOrNull(body['message']);
+  const type = stringOrNull(body['took']);
   const [event, detail] = describe(body);
   if (event === 'other' && agent === null) return null;
   if (agent?.startsWith('skein-') === true && event !== 'failed' && event !== 'dead-letter') return null;

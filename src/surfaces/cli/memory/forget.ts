@@ -41,11 +41,9 @@ export async function forget(
   const uniqueAcrossStores = (list: 'erased' | 'recipients' | 'sameText'): string[] => [
     ...new Set(results.flatMap((each) => each[list])),
   ];
-  const [erased, recipients, sameText] = [
-    uniqueAcrossStores('erased'),
-    uniqueAcrossStores('recipients'),
-    uniqueAcrossStores('sameText'),
-  ];
+  const erased = uniqueAcrossStores('erased');
+  const recipients = uniqueAcrossStores('recipients');
+  const sameText = uniqueAcrossStores('sameText');
   const notErased = [...new Map(results.flatMap(({ kept }) => kept).map((each) => [each.id, each])).values()];
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
@@ -88,7 +86,8 @@ export async function forgetUser(targets: readonly Target[], user: string, print
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) return failed;
   const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
-  const [erased, sameText] = [results.flatMap((each) => each.erased), results.flatMap((each) => each.sameText)];
+  const erased = results.flatMap((each) => each.erased);
+  const sameText = results.flatMap((each) => each.sameText);
   const kept = results.flatMap((each) => each.kept);
   const common = results.flatMap((each) => each.common ?? []);
   print({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText, common }, () => [

@@ -12,7 +12,8 @@ import { type Target, withMemory } from './targets.ts';
 type Listed = MemoryEntry & { readonly host?: string };
 
 export async function list(targets: readonly Target[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
-  const [user, given] = [flags.text('user'), flags.text('limit')];
+  const user = flags.text('user');
+  const given = flags.text('limit');
   if (given !== null && !/^[1-9]\d*$/.test(given))
     return usage(`--limit ${given} is not a positive whole number`, 'skein memory list --limit 20');
   const stores = await Promise.all(targets.map((target) => listStore(target, user, flags.all('tag'))));

@@ -39,8 +39,10 @@ export async function recall(
     }
     numbers.set(name, value);
   }
-  const [days, confidence] = [numbers.get('days'), numbers.get('confidence')];
-  const [limit, hops] = [numbers.get('limit'), numbers.get('hops')];
+  const days = numbers.get('days');
+  const confidence = numbers.get('confidence');
+  const limit = numbers.get('limit');
+  const hops = numbers.get('hops');
   const request = {
     text: words.join(' '),
     ...(limit === undefined ? {} : { limit }),

@@ -19,7 +19,8 @@ export async function share(
   flags: Parsed,
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const [scope, recipient] = [await findScope(opened, flags.text('scope')), flags.text('with')];
+  const scope = await findScope(opened, flags.text('scope'));
+  const recipient = flags.text('with');
   const id = words[0];
   if (id === undefined || (scope === null) === (recipient === null)) {
     return usage(

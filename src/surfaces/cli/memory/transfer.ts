@@ -63,7 +63,8 @@ async function importFiles(opened: MemoryAccess, context: Transfer, format: Form
 async function exportFile(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print, agent } = context;
   const [file = '-'] = words;
-  const [scope, user] = [flags.text('scope'), flags.text('user')];
+  const scope = flags.text('scope');
+  const user = flags.text('user');
   const options = {
     ...format,
     tags: flags.all('tag'),

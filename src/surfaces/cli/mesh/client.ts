@@ -56,9 +56,13 @@ export async function askAgents(
   const isMember = !NUMBERED_TARGET.test(normalizeMeshTarget(flags.text('to') ?? undefined) ?? 'mesh');
   if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface, isMember)) !== null)
     return (await import('./member-texts.ts')).sendText(request.verb, flags, surface);
-  const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
-  const [target, capability] = [normalizeMeshTarget(flags.text('to') ?? undefined), flags.text('capability')];
-  const [quorum, at] = [flags.value<Quorum>('quorum'), flags.value<TargetTime>('at')?.(surface.now()) ?? null];
+  const sample = flags.number('sample');
+  const minutes = flags.number('minutes');
+  const priority = flags.value<0 | 1 | 2 | 3>('priority');
+  const target = normalizeMeshTarget(flags.text('to') ?? undefined);
+  const capability = flags.text('capability');
+  const quorum = flags.value<Quorum>('quorum');
+  const at = flags.value<TargetTime>('at')?.(surface.now()) ?? null;
   const stages = flags.value<string[]>('stages') ?? undefined;
   const strategy = flags.value<MeshCommandRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
   if (stages !== undefined && strategy !== 'pipeline')

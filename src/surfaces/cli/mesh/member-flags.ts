@@ -47,7 +47,8 @@ export function gatherOptions(flags: Parsed): GatherOptions {
 /** Adds the options that `act` and `gather` share, and omits every option whose flag is not given. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the command table has validated the values
 function callOptions<T>(flags: Parsed, own: Readonly<Record<string, unknown>>): T {
-  const [labels, members] = [flags.values<Pair>('label'), flags.all('member')];
+  const labels = flags.values<Pair>('label');
+  const members = flags.all('member');
   const options = {
     priority: flags.number('priority'),
     timeoutMs: flags.number('timeout'),

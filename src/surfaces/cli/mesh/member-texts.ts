@@ -123,7 +123,9 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
     (name) => flags.text(name) !== null && !(name === 'strategy' && /^(?:gather|direct)$/.test(flags.text(name)!)),
   );
   if (stray !== undefined) throw failure('usage', `--${stray} works only in a numbered mesh`, `skein help ${verb}`);
-  const [to, labels, minutes] = [flags.text('to') ?? 'all', flags.values<Pair>('label'), flags.number('minutes')];
+  const to = flags.text('to') ?? 'all';
+  const labels = flags.values<Pair>('label');
+  const minutes = flags.number('minutes');
   const member = to.replace(/^agent\//, '').replace(/^class\/(.)$/i, (_, letter: string) => `class/${letter.toUpperCase()}`);
   const options = {
     members: to === 'all' || to === 'mesh' ? null : [member],

@@ -7,7 +7,9 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 
 export function createMemberToken(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const [members, contracts, labels] = [flags.words.slice(1), flags.all('contract'), flags.values<Pair>('label')];
+  const members = flags.words.slice(1);
+  const contracts = flags.all('contract');
+  const labels = flags.values<Pair>('label');
   if (members.length === 0)
     throw new ProblemError(
       usage('skein mesh token needs the names of members, or a prefix', "skein mesh token 'sensor-*'").problem,

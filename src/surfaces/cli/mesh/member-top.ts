@@ -23,7 +23,8 @@ export function watchMembers(flags: Parsed, surface: Surface): Promise<ExitCode>
       emit(surface, json, { schema: 'skein.mesh-top.v1', ...snapshot }, (style) => snapshotLines(snapshot, style));
       return 0;
     }
-    const [painter, style] = [new Painter((text) => surface.stdout.write(text)), streamStyle(surface, surface.stdout)];
+    const painter = new Painter((text) => surface.stdout.write(text));
+    const style = streamStyle(surface, surface.stdout);
     const stopped = new AbortController();
     const stopListening = surface.onSignal(() => stopped.abort());
     let wake = (): void => {};

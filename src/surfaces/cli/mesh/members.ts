@@ -22,7 +22,8 @@ export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 type ClusterSummary = NonNullable<MeshHealth['sectors'][number]['clusterSummaries']>[number];
 
-const [ROWS_MAX, CLUSTERS_MAX] = [50, 10];
+const ROWS_MAX = 50;
+const CLUSTERS_MAX = 10;
 const AWAY_MAX = 10;
 
 /** Whether `SKEIN_STORE` names a cluster's database, or a fleet runs in the state directory. */

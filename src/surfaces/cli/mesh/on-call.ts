@@ -16,7 +16,8 @@ export function parseOnCallHours(text: string): Window[] | null {
   if (normalized === 'always') return [{ days: [...DAYS.keys()], from: 0, to: 1_440 }];
   const windows = normalized.split(',').map((part): Window | null => {
     const [, first, last, from, to] = /^\s*(?:([a-z]{3})(?:-([a-z]{3}))?\s+)?([\d:]+)-([\d:]+)\s*$/.exec(part) ?? [];
-    const [begins, ends] = [parseMinuteOfDay(from), parseMinuteOfDay(to)];
+    const begins = parseMinuteOfDay(from);
+    const ends = parseMinuteOfDay(to);
     const days = first === undefined ? [...DAYS.keys()] : dayRange(first, last ?? first);
     return begins === null || ends === null || days === null ? null : { days, from: begins % 1_440, to: ends };
   });
@@ -24,7 +25,8 @@ export function parseOnCallHours(text: string): Window[] | null {
 }
 
 function dayRange(first: string, last: string): number[] | null {
-  const [from, to] = [DAYS.indexOf(first), DAYS.indexOf(last)];
+  const from = DAYS.indexOf(first);
+  const to = DAYS.indexOf(last);
   if (from === -1 || to === -1) return null;
   return Array.from({ length: ((to - from + 7) % 7) + 1 }, (_, i) => (from + i) % 7);
 }

@@ -139,7 +139,8 @@ function sectorMap(sectors: MeshTop['sectors'], style: Style): string[] {
         : lowestPermille >= HEALTHY_PERMILLE
           ? ['dim', 'waiting']
           : ['alarm', lowestPermille < DOWN_PERMILLE ? 'refused' : 'open'];
-      const [tone, text] = [appearance[0], symbol(style, appearance[1])];
+      const tone = appearance[0];
+      const text = symbol(style, appearance[1]);
       if (segments.at(-1)?.tone === tone) segments.at(-1)!.text += text;
       else segments.push({ tone, text });
     }

@@ -98,10 +98,8 @@ async function decideChanges(
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);
   const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
-  const [remembered, notes] = [
-    memoryReports.flatMap((one) => one.remembered),
-    [...new Set(memoryReports.flatMap((one) => one.notes))],
-  ];
+  const remembered = memoryReports.flatMap((one) => one.remembered);
+  const notes = [...new Set(memoryReports.flatMap((one) => one.notes))];
   const memory = memoryReports.length === 0 ? {} : { remembered, notes };
   emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, ...memory, next, exit }, (style) => [
     ...results.flatMap((task) => resultLines(decision, task, style)),

@@ -89,7 +89,8 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
           ? []
           : [limitRow('cost per 24 hours', `${money(prepared.costDayMax)} for all runs`, settings.costDayMax.from)]),
         ...RESOURCE_LIMITS.flatMap(([what, name, text]) => {
-          const [each, all] = [limits.each?.[what], limits.all?.[what]];
+          const each = limits.each?.[what];
+          const all = limits.all?.[what];
           const words = [each === undefined ? '' : `${text(each)} per attempt`, all === undefined ? '' : `${text(all)} per run`];
           const amounts = words.filter((word) => word !== '').join(', ');
           return amounts === '' ? [] : [limitRow(name, amounts, 'default')];

@@ -24,7 +24,8 @@ function marksByIndex(lines: readonly string[], marks: readonly DiffMark[]): Map
   const files = readDiff(lines.join('\n'), marks);
   const marked = new Map<number, LineMark>();
   let pending: Record<string, Iterator<LineMark | undefined>> = {};
-  let [fileCount, isInHunk] = [0, false];
+  let fileCount = 0;
+  let isInHunk = false;
   for (const [index, line] of lines.entries()) {
     if (line.startsWith('diff --git ')) {
       const rows = files[fileCount++]!.hunks.flatMap((hunk) => hunk.rows).filter(({ same }) => !same);

@@ -77,7 +77,8 @@ async function loadShardDefinitions(
   // A word without an extension was probably meant as a shard of a fleet.
   const next = extname(path) === '' ? 'skein shards status' : 'skein shards init';
   if (!existsSync(path)) return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next } };
-  const [fleet, alias] = [flags.text('fleet'), flags.text('name')];
+  const fleet = flags.text('fleet');
+  const alias = flags.text('name');
   const all = new Map<string, ShardOptions>();
   try {
     const module = (await import(pathToFileURL(path).href)) as { readonly default?: unknown };

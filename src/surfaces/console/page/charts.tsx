@@ -12,13 +12,15 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const FROM_MS = -10; // the arrival histogram starts 10 ms before T, and has bins of `STEP_MS`
 const STEP_MS = 0.5;
-const [WIDTH, HEIGHT] = [640, 160];
+const WIDTH = 640;
+const HEIGHT = 160;
 
 /**
  * `boot.classes` has the name of each class, and `told` counts its invited agents. `(at * 7) % 9` spreads the dots vertically.
  */
 export function DispatchChart({ last, boot }: { readonly last: Operation; readonly boot: BootData }): View {
-  const [left, right] = [76, 612];
+  const left = 76;
+  const right = 612;
   // Class 5 is people, who take no part in timed operations.
   const classes = last.classes.filter(({ agentClass, told }) => agentClass < 5 && told > 0);
   const maxLeadMs = Math.max(50, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
@@ -71,7 +73,8 @@ export function DispatchChart({ last, boot }: { readonly last: Operation; readon
 /** `arrival` has the count of each bin. A commit is on time if it is within `windowMs` of T. */
 export function ArrivalChart({ last }: { readonly last: Operation }): View {
   const { arrival, windowMs, inWindow, invited } = last;
-  const [base, left] = [HEIGHT - 20, 34];
+  const base = HEIGHT - 20;
+  const left = 34;
   const bins = arrival.flatMap((count, i) => (count === 0 ? [] : [{ count, at: FROM_MS + i * STEP_MS }]));
   const from = Math.min(-5, ...bins.map(({ at }) => at));
   const until = Math.max(windowMs + 2, ...bins.map(({ at }) => at + STEP_MS));

@@ -53,7 +53,8 @@ export function useQuery(): Place['query'] {
 
 /** Matches a path against a pattern such as `/runs/:run`. Returns the decoded parameters, or null. */
 export function match(pattern: string, actual: string): Record<string, string> | null {
-  const [wanted, given] = [pattern.split('/'), actual.split('/')];
+  const wanted = pattern.split('/');
+  const given = actual.split('/');
   if (wanted.length !== given.length || wanted.some((part, i) => !part.startsWith(':') && part !== given[i])) return null;
   try {
     return Object.fromEntries(

@@ -19,7 +19,8 @@ import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores } from './
 import { Unreadable } from './inbox-sources.ts';
 import { FILTER, LetterAddress, MessageRow } from './message-search-schemas.ts';
 
-const [Text, Count] = [Type.String(), Type.Integer()];
+const Text = Type.String();
+const Count = Type.Integer();
 const MaybeText = Type.Union([Text, Type.Null()]);
 const place = Type.String({ description: 'The fleet, or else the run or host' });
 const total = Type.Integer({ description: 'The number of dead letters that match' });
@@ -87,7 +88,8 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     query: PagedFilter,
     response: Type.Object({ ...Page(Group).properties, total, unreadable: Unreadable }, { title: 'DeadLetterGroupList' }),
     async handle({ context, query }) {
-      const [filter, { items, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      const filter = parseFilter(query);
+      const { items, unreadable } = await readStores(context, null);
       const groups = await GROUPS.read(context, items, filter, () => groupLetters(items, filter));
       const matching = groups.reduce((sum, { count }) => sum + count, 0);
       return { ...paginate(groups, query, ({ count, id }) => [-count, id]), total: matching, unreadable };
@@ -106,7 +108,8 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
       { title: 'DeadLetterMessageList' },
     ),
     async handle({ context, query }) {
-      const [filter, { items: stores, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      const filter = parseFilter(query);
+      const { items: stores, unreadable } = await readStores(context, null);
       const page = await PAGES.read(context, stores, [filter, query.cursor, query.limit], async () => {
         const found = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
         await visitLetters(stores, filter, (letter) => found.add(letter));
@@ -134,7 +137,8 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
       { title: 'DeadLetterPlan' },
     ),
     async handle({ context, query }) {
-      const [filter, { items, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      const filter = parseFilter(query);
+      const { items, unreadable } = await readStores(context, null);
       return { ...(await planLetters(items, filter)), unreadable };
     },
   }),

@@ -35,8 +35,10 @@ export class LetterScans<T> {
     }
     const scans = this.#scans.get(context) ?? new Map<string, Scan<T>>();
     this.#scans.set(context, scans);
-    const [name, version] = [JSON.stringify([search, stores.map(({ host }) => host)]), JSON.stringify(tallies)];
-    const [last, startedAt] = [scans.get(name), performance.now()];
+    const name = JSON.stringify([search, stores.map(({ host }) => host)]);
+    const version = JSON.stringify(tallies);
+    const last = scans.get(name);
+    const startedAt = performance.now();
     if (last?.version === version && startedAt < last.dueAt + REUSE_MS_MAX) return last.result;
     if (last !== undefined && startedAt < last.dueAt && count > last.count) return last.result;
     // One search at a time, however fast the letters change.

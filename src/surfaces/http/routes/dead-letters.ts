@@ -210,7 +210,8 @@ export async function readEntries(
   id: string,
   limit: number = PAGE_SIZE,
 ): Promise<ReadResult<LetterEntry>> {
-  const [reading, time] = [new ReadResult<LetterEntry>(), Date.parse(String(since))];
+  const reading = new ReadResult<LetterEntry>();
+  const time = Date.parse(String(since));
   const startIn = (prefix: string): { readonly at: number; readonly key: string } => {
     if (Number.isNaN(time)) return { at: 0, key: '' };
     return id.startsWith(prefix) ? { at: time, key: id.slice(prefix.length) } : { at: time + Number(prefix < id), key: '' };

@@ -21,7 +21,8 @@ export const EVENT_ROUTES: readonly Route[] = [
     async handle({ context, person, params, headers, signal, http }) {
       const events = await readCloudEvents(http);
       const fleet = await context.fleet(params.fleet);
-      const [ids, details]: [string[], string[]] = [[], []];
+      const ids: string[] = [];
+      const details: string[] = [];
       for (const [i, { id, source, type, data, traceparent, tracestate }] of events.entries()) {
         const trace = typeof traceparent === 'string' ? { traceparent, tracestate: tracestate ?? undefined } : headers;
         // CloudEvents are unique by source and id, so the two form the idempotency key.

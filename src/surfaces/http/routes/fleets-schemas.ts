@@ -8,8 +8,11 @@ import { Page } from '../pagination.ts';
 import { RESPONSE_METADATA } from './metadata-schemas.ts';
 
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
-const [Text, Count] = [Type.String(), Type.Number()];
-const [Texts, MaybeText, MaybeCount] = [Type.Array(Text), orNull(Text), orNull(Count)];
+const Text = Type.String();
+const Count = Type.Number();
+const Texts = Type.Array(Text);
+const MaybeText = orNull(Text);
+const MaybeCount = orNull(Count);
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
 export const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count) }, { title: 'TimelineCost' });

@@ -114,8 +114,10 @@ export const FLEET_ROUTES: readonly Route[] = [
  * and `source.unread` says which parts could not be read.
  */
 async function describeFleet(fleet: StoredFleet) {
-  const [{ source, outline }, overview] = [fleet, await fleet.overview()];
-  const [{ kind, state, status, cluster }, counts] = [overview, await countMessages(source, overview)];
+  const { source, outline } = fleet;
+  const overview = await fleet.overview();
+  const { kind, state, status, cluster } = overview;
+  const counts = await countMessages(source, overview);
   const agents = status.agents.map((agent) => {
     const { name, failed, p50, p95, slo, budget, release } = agent;
     const { inputs = [], outputs = [] } = outline.agents.find((one) => one.name === name) ?? {};

@@ -103,7 +103,9 @@ export class CachedSource<T> {
   readonly #caches = new WeakMap<ApiContext, Cache<T>>();
 
   constructor(name: string, everyMs: number, fill: (context: ApiContext, reading: ReadResult<T>) => Promise<void>) {
-    [this.#name, this.#everyMs, this.#fill] = [name, everyMs, fill];
+    this.#name = name;
+    this.#everyMs = everyMs;
+    this.#fill = fill;
   }
 
   /**
@@ -130,7 +132,8 @@ export class CachedSource<T> {
   }
 
   #start(context: ApiContext, cache: Cache<T>): PendingRead<T> {
-    const [reading, startedAt] = [new ReadResult<T>(), performance.now()];
+    const reading = new ReadResult<T>();
+    const startedAt = performance.now();
     const fill = (): Promise<T[]> => this.#fill(context, reading).then(() => []);
     const ended = reading.add(this.#name, fill).then(() => {
       const now = performance.now();

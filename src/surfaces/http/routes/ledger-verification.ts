@@ -45,6 +45,7 @@ export const VERIFICATION_ROUTES: readonly Route[] = [
 ];
 
 async function verify({ deployments }: ApiContext): Promise<CombinedVerification & { readonly startedAt: number }> {
-  const [startedAt, verified] = [Date.now(), await verifyEverything(deployments)];
+  const startedAt = Date.now();
+  const verified = await verifyEverything(deployments);
   return { ...verified, startedAt, unchecked: verified.unchecked.map(hideLogins) };
 }

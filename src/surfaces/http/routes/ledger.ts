@@ -87,7 +87,8 @@ export const LEDGER_ROUTES: readonly Route[] = [
       }),
     }),
     async handle({ context, params }) {
-      const [source, index] = [await ledgerNamed(context, params.ledger), Number(params.index)];
+      const source = await ledgerNamed(context, params.ledger);
+      const index = Number(params.index);
       if (index >= source.length()) throw notFound(`${source.name} has no entry ${index}`);
       const [stored] = await source.read(index, 1);
       const entry = stored === undefined ? null : readEntry(source.name, stored);

@@ -6,7 +6,8 @@ import { FleetParams, IDEMPOTENCY, idempotencyKeyHeader } from '../fleet-request
 import { type Route, route } from '../route.ts';
 
 const closed = { additionalProperties: false };
-const [Count, Names] = [Type.Integer(), Type.Array(Type.String())];
+const Count = Type.Integer();
+const Names = Type.Array(Type.String());
 const Node = Type.Union([Type.String(), Type.Null()]);
 const REQUEST = {
   text: Type.String({ minLength: 1 }),

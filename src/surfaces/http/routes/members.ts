@@ -34,7 +34,9 @@ const REQUEST = {
 };
 /** A quorum as a fraction of the invited members. */
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
-const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
+const Count = Type.Integer();
+const Measure = Type.Union([Type.Number(), Type.Null()]);
+const Ms = Type.Optional(Type.Number());
 const CircuitState = Type.Enum(['closed', 'open', 'half-open']);
 const Changed = Type.Object({ members: Names }, { description: 'The members whose state has changed' });
 const Targets = Type.Array(Type.String(), { minItems: 1, description: 'Names of members, agents, clusters or sectors' });

@@ -8,8 +8,11 @@ import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { type Route, route } from '../route.ts';
 
-const [Text, Count, Flag] = [Type.String(), Type.Number(), Type.Optional(Type.Boolean())];
-const [Texts, Counts] = [Type.Array(Text), Type.Array(Count)];
+const Text = Type.String();
+const Count = Type.Number();
+const Flag = Type.Optional(Type.Boolean());
+const Texts = Type.Array(Text);
+const Counts = Type.Array(Count);
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 /** An object schema that allows further fields. The schemas below list only those that the console uses. */
 const openObject = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });

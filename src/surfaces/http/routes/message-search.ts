@@ -63,7 +63,8 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     }),
     response: MessageList,
     async handle({ context: { deployments }, query: { cursor, fleet, text, ...rest } }) {
-      const [filter, options] = [parseFilter(rest), searchOptions(cursor, DATA_SEARCH_MESSAGES)];
+      const filter = parseFilter(rest);
+      const options = searchOptions(cursor, DATA_SEARCH_MESSAGES);
       const page = await (fleet === undefined
         ? searchEverywhere(deployments, filter, options)
         : searchMessages(await deployments.forFleet(fleet), fleet, filter, options));

@@ -150,7 +150,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     response: Result,
     async handle(request) {
       const { context, params, query, signal } = request;
-      const [fleet, user] = [await context.fleet(params.fleet), requestUser(query)];
+      const fleet = await context.fleet(params.fleet);
+      const user = requestUser(query);
       const own = user === undefined ? params.id : await requireOwnMessage(fleetMessageMethods(fleet, signal), params.id, user);
       return { ...(await awaitResult(fleet, own, query.wait ?? 0, request)), id: params.id };
     },
@@ -171,7 +172,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       awaited: Type.Array(Type.String(), { description: 'The signals that the message waits for now' }),
     }),
     async handle({ context, person, params: { fleet: name, ...target }, query, headers, body, signal }) {
-      const [fleet, user] = [await context.fleet(name), requestUser(query)];
+      const fleet = await context.fleet(name);
+      const user = requestUser(query);
       const own = await addressedId(fleet, target.id, user, signal);
       const by = { person: person.name, ...(user !== undefined && { user, isUserFixed: true as const }) };
       // The default is `{}` rather than null, because a handler would read null as a timeout of its wait.

@@ -113,7 +113,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     body: Reply,
     response: Edited,
     async handle({ context, person, params, body }) {
-      const [text, id] = [formatReply(body), body.id ?? randomUUID()];
+      const text = formatReply(body);
+      const id = body.id ?? randomUUID();
       const { run, task } = params;
       await findTask(context, params);
       // If the run has ended, the command resumes it, and does not exit until the run ends again.

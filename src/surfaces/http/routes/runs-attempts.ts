@@ -175,7 +175,8 @@ async function findAttempt(context: ApiContext, which: AttemptAddress) {
  */
 async function findChange(context: ApiContext, which: AttemptAddress) {
   const { fleet, view, task, attempt } = await findAttempt(context, which);
-  const [{ repository }, { change }] = [fleet, attempt];
+  const { repository } = fleet;
+  const { change } = attempt;
   if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
   const commit = shownCommit(task, attempt)!;
   // Cache the last commit's files and patches, because the console asks for many diffs of one change.

@@ -98,7 +98,8 @@ export function deliveryReader(context: ApiContext): Promise<Deliveries> {
 }
 
 export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
-  const [fleet, reader] = [await context.repository(), await runReader(context)];
+  const fleet = await context.repository();
+  const reader = await runReader(context);
   const found = await reader?.read(run);
   if (fleet === null || found === undefined) throw notFound(`there is no run ${run}`);
   if (!found.ok && found.problem.kind === 'usage') throw notFound(found.problem.what);

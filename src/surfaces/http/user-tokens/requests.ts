@@ -25,7 +25,8 @@ export function corsHeaders(
 ): Record<string, string> | null {
   const { origin = '', 'access-control-request-method': asked } = request.headers;
   const isPreflight = request.method === 'OPTIONS';
-  const [method, path] = [isPreflight ? asked : request.method, (request.url ?? '').split('?')[0]!];
+  const method = isPreflight ? asked : request.method;
+  const path = (request.url ?? '').split('?')[0]!;
   if (!origins.includes(origin) || !routes.some((route) => route.method === method && matchesPath(route, path))) return null;
   const common = { 'Access-Control-Allow-Origin': origin, Vary: 'Origin' };
   if (isPreflight)

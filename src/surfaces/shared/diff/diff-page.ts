@@ -33,7 +33,8 @@ export function diffPage(
 ): { readonly hunks: FileDiff['hunks']; readonly next: DiffPosition | null } {
   const hunks: { head: string; rows: Row[] }[] = [];
   const next = { ...from };
-  let [count, chars] = [0, 0];
+  let count = 0;
+  let chars = 0;
   for (const hunk of hunksFrom(patch, from))
     for (const [i, row] of hunkRows(hunk, marks).entries()) {
       if (count >= PAGE_LINES || chars >= PAGE_CHARS) return { hunks, next };
@@ -58,7 +59,8 @@ function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
   const hunks: Hunk[] = [];
   let hunk: Hunk | null = null;
   // These count the lines of each side relative to `from`, so a line belongs to an earlier page while its count is 0 or less.
-  let [before, after] = [-from.before, -from.after];
+  let before = -from.before;
+  let after = -from.after;
   for (const [at, line] of all.entries()) {
     const mark = line[0];
     const header = mark === '@' ? /^@@ -(\d+)\S* \+(\d+)/.exec(line) : null;

@@ -40,7 +40,8 @@ type Pair = readonly [removed: number, added: number];
 /** Builds the rows for a block of removed and added lines. Lines without a partner fill the rows between the pairs. */
 export function pairLines(removed: readonly Line[], added: readonly Line[]): Row[] {
   const rows: Row[] = [];
-  let [i, j] = [0, 0];
+  let i = 0;
+  let j = 0;
   // The extra pair just past the end makes the loop emit the remaining unpaired lines.
   for (const [a, b] of [...align(removed, added), [removed.length, added.length] as const]) {
     while (i < a || j < b)
@@ -62,17 +63,20 @@ export function unmarked({ number, text }: Line): Side {
 function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   if (removed.length === 0 || added.length === 0) return [];
   const words = new WordTable();
-  const [oldLines, newLines] = [removed.map(({ text }) => words.encode(text)), added.map(({ text }) => words.encode(text))];
+  const oldLines = removed.map(({ text }) => words.encode(text));
+  const newLines = added.map(({ text }) => words.encode(text));
   const pairs: Pair[] = [];
-  for (let [i, j] = [0, 0]; i < oldLines.length && j < newLines.length;) {
+  for (let i = 0, j = 0; i < oldLines.length && j < newLines.length;) {
     const candidates = newLines.slice(j, j + WINDOW_LINES);
     const found = bestPairs(oldLines.slice(i, i + WINDOW_LINES).map((a) => candidates.map((b) => words.similarity(a, b))));
     const surplus = oldLines.length - i - (newLines.length - j);
     const isLast = Math.max(oldLines.length - i, newLines.length - j) <= WINDOW_LINES;
     for (const [a, b] of isLast ? found : found.slice(0, WINDOW_LINES / 2)) pairs.push([i + a, j + b]);
     if (isLast) break;
-    if (found.length > 0) [i, j] = [pairs.at(-1)![0] + 1, pairs.at(-1)![1] + 1];
-    else if (surplus > 0) i += WINDOW_LINES / 2;
+    if (found.length > 0) {
+      i = pairs.at(-1)![0] + 1;
+      j = pairs.at(-1)![1] + 1;
+    } else if (surplus > 0) i += WINDOW_LINES / 2;
     else j += WINDOW_LINES / 2;
   }
   return pairs;
@@ -83,13 +87,14 @@ function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
  * earliest pairs. `best[i][j]` is the best total for the removed lines from `i` on and the added lines from `j` on.
  */
 function bestPairs(similarity: readonly (readonly number[])[]): Pair[] {
-  const [n, m] = [similarity.length, similarity[0]!.length];
+  const n = similarity.length;
+  const m = similarity[0]!.length;
   const best = Array.from({ length: n + 1 }, () => new Float64Array(m + 1));
   const paired = (i: number, j: number): number => (similarity[i]![j]! > 0 ? similarity[i]![j]! + best[i + 1]![j + 1]! : -1);
   for (let i = n - 1; i >= 0; i--)
     for (let j = m - 1; j >= 0; j--) best[i]![j] = Math.max(paired(i, j), best[i + 1]![j]!, best[i]![j + 1]!);
   const pairs: Pair[] = [];
-  for (let [i, j] = [0, 0]; i < n && j < m;) {
+  for (let i = 0, j = 0; i < n && j < m;) {
     if (best[i]![j] === paired(i, j)) pairs.push([i++, j++]);
     else if (best[i]![j] === best[i + 1]![j]) i += 1;
     else j += 1;

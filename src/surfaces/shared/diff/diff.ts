@@ -71,7 +71,8 @@ export function hunkRows(
   marks: readonly DiffMark[] = [],
 ): Row[] {
   const rows: Row[] = [];
-  let [oldAt, newAt] = [oldStart, newStart];
+  let oldAt = oldStart;
+  let newAt = newStart;
   let removed: Line[] = [];
   let added: Line[] = [];
   const flush = (): void => {
@@ -81,7 +82,8 @@ export function hunkRows(
       const mark = row.after === null ? removalMark : lineMark(marks, row.after.number, 'added');
       rows.push(mark === undefined ? row : { ...row, mark });
     }
-    [removed, added] = [[], []];
+    removed = [];
+    added = [];
   };
   for (const line of lines) {
     const text = line.slice(1);

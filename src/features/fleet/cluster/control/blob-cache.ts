@@ -84,7 +84,9 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     },
     store(host) {
       const store = backend.store(host);
-      const [open, commit, close] = [store.open.bind(store), store.commit.bind(store), store.close.bind(store)];
+      const open = store.open.bind(store);
+      const commit = store.commit.bind(store);
+      const close = store.close.bind(store);
       store.open = (done, cold) =>
         open((error, opened) => whenCached(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
       store.commit = (one, done) =>

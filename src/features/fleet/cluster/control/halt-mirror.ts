@@ -42,8 +42,10 @@ export class HaltMirror {
   /** Throws `HaltRecordError` or `KeysError` if the halt log or the keys in the state directory `home` cannot be read. */
   constructor(home: string, cluster: ClusterHaltLog) {
     const { register, own } = openHalts(home);
-    [this.register, this.#operator] = [register, { ...own, name: CLUSTER_NODE }];
-    [this.#cluster, this.#home] = [cluster, home];
+    this.register = register;
+    this.#operator = { ...own, name: CLUSTER_NODE };
+    this.#cluster = cluster;
+    this.#home = home;
   }
 
   get isFollowing(): boolean {

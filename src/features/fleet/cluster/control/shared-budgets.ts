@@ -37,7 +37,9 @@ export class NodeBudgets {
    * nodes.
    */
   recordReading(accounts: Accounts, readAt: number, nodes: number): void {
-    [this.#lastReading, this.#readAt, this.#nodeCount] = [accounts, readAt, Math.max(1, nodes)];
+    this.#lastReading = accounts;
+    this.#readAt = readAt;
+    this.#nodeCount = Math.max(1, nodes);
     for (const reader of this.#readingListeners) reader();
   }
 

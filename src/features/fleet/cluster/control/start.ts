@@ -63,8 +63,10 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
   const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
-  let [mirroredHalts, mirroredRevision] = ['', ''];
-  let [localEpoch, isAcknowledged] = [-1, false];
+  let mirroredHalts = '';
+  let mirroredRevision = '';
+  let localEpoch = -1;
+  let isAcknowledged = false;
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
     // While nothing changes in the database or in the state directory, a renewal costs this one query.

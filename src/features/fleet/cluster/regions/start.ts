@@ -41,7 +41,8 @@ export async function startRegions(
 ): Promise<NodeRegions> {
   checkRegionUrls(regionStores);
   const { database: main, fleet } = node;
-  const [nodeRegion, configuredRegions] = [node.labels['region'], Object.keys(regionStores)];
+  const nodeRegion = node.labels['region'];
+  const configuredRegions = Object.keys(regionStores);
   const agentRegions = agents.map(({ plan }) => plan.placement?.['region']);
   const warn = (detail: string): void => node.report('warn', detail);
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));

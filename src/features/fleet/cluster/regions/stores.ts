@@ -16,7 +16,10 @@ export class RegionStores {
   readonly #opened = new Map<string, Promise<Database>>();
 
   constructor(main: Database, fleet: FleetSettings, urls: RegionUrls | undefined, open: (url: string) => Promise<Database>) {
-    [this.#main, this.#fleet, this.#urls, this.#open] = [main, fleet, new Map(Object.entries(urls ?? {})), open];
+    this.#urls = new Map(Object.entries(urls ?? {}));
+    this.#main = main;
+    this.#fleet = fleet;
+    this.#open = open;
   }
 
   /** Connects to a region's database, or returns null if it has no URL. It does not check that the database is the right one. */

@@ -70,9 +70,11 @@ async function encryptColumn(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { table, column, ofFleet, key, mayBePlain, isText } = plain;
-  const [keys, parameters] = [key.join(), key.map((_, i) => `$${i + 2}`).join()];
+  const keys = key.join();
+  const parameters = key.map((_, i) => `$${i + 2}`).join();
   const limit = table === 'blob' ? PAGE_BLOBS : PAGE_ROWS;
-  const [before, after] = [key.length + 2, key.length + 3];
+  const before = key.length + 2;
+  const after = key.length + 3;
   const update = `UPDATE skein.${table} SET ${column} = $${after}
     WHERE ${ofFleet} AND (${keys}) = (${parameters}) AND ${column} = $${before} RETURNING 1`;
   let isComplete = true;

@@ -33,7 +33,9 @@ export class Keyring implements StoreCipher {
   #newest = 0;
 
   private constructor(database: Database, fleet: string, master: MasterKey, fields: readonly string[] | null) {
-    [this.#database, this.#fleet, this.#master] = [database, fleet, master];
+    this.#database = database;
+    this.#fleet = fleet;
+    this.#master = master;
     const seal = (text: string): string => this.encryptBytes(Buffer.from(text)).toString('base64');
     this.#encrypt = fields === null ? (json) => sealWhole(json, seal) : fieldSealer(fields, seal);
   }
@@ -131,7 +133,8 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   if (rows.length === 0)
     throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
   if (source === undefined) throw keyMissingError(fleet, rows[0]!.source);
-  const [oldMaster, newMaster] = [masterKey(source), masterKey(to ?? source)];
+  const oldMaster = masterKey(source);
+  const newMaster = masterKey(to ?? source);
   const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(oldMaster, fleet, row) })));
   if (to === undefined) keys.push({ number: rows.at(-1)!.number + 1, key: randomBytes(32) });
   const rewrapped = await Promise.all(

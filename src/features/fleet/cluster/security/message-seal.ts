@@ -48,16 +48,25 @@ export class ClusterSeal {
   #horizon = 0;
 
   constructor(first: MessageKey, read: () => Promise<MessageKey>) {
-    [this.#generation, this.#key, this.#skewMs, this.#read] = [first.generation, new StreamKey(first.key), first.skewMs, read];
+    this.#key = new StreamKey(first.key);
+    this.#generation = first.generation;
+    this.#skewMs = first.skewMs;
+    this.#read = read;
   }
 
   refresh(): Promise<void> {
     return (this.#reading ??= this.#read()
       .then(({ generation, key, skewMs }) => {
-        if (generation !== this.#generation) [this.#generation, this.#key] = [generation, new StreamKey(key)];
+        if (generation !== this.#generation) {
+          this.#key = new StreamKey(key);
+          this.#generation = generation;
+        }
         this.#skewMs = skewMs;
       })
-      .finally(() => ([this.#reading, this.#readAt] = [null, performance.now()])));
+      .finally(() => {
+        this.#reading = null;
+        this.#readAt = performance.now();
+      }));
   }
 
   async seal(message: Uint8Array, context: string): Promise<Uint8Array> {

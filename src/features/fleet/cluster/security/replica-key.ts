@@ -24,7 +24,8 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   const { home, database, fleet } = node;
   const place = { home, host };
   const source = readRecord(home, fleet.name)?.security?.keySource;
-  const [known, first] = [readClusterKey(place), await firstDataKey(database, fleet.name)];
+  const known = readClusterKey(place);
+  const first = await firstDataKey(database, fleet.name);
   if (source === undefined || first === null) return () => {};
   if (known === null && (resolvePassphrase(place) !== '' || existsSync(join(home, 'memory', `${host}.keys`)))) return () => {};
 
@@ -48,7 +49,8 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   }
   if (!isOurs) return () => {};
 
-  let [isFollowing, reported] = [true, ''];
+  let isFollowing = true;
+  let reported = '';
   const follow = async (): Promise<void> => {
     const now = await firstDataKey(database, fleet.name).catch(() => null); // the node reports outages itself
     if (!isFollowing || now === null || now.wrapped === file.wrapped) return;

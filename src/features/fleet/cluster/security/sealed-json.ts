@@ -28,12 +28,16 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   const markers = [PREFIX, ...keys, ...nestedKeys];
   const sealFields = (json: string): string => {
     if (!markers.some((marker) => json.includes(marker))) return json;
-    let [result, copiedUpTo] = ['', 0];
+    let result = '';
+    let copiedUpTo = 0;
     for (let start = json.indexOf('"'); start !== -1;) {
       let end = stringEnd(json, start);
       const text = json.slice(start, end);
       const isField = json[end] === ':' && keys.has(text);
-      if (isField) [start, end] = [end + 1, valueEnd(json, end + 1)];
+      if (isField) {
+        start = end + 1;
+        end = valueEnd(json, start);
+      }
       // Encrypt the whole value if it belongs to a listed field. Also encrypt a user's string that looks like ciphertext, so that
       // decryption restores it unchanged.
       const sealsWholeValue = isField || text.includes(PREFIX);
@@ -55,7 +59,8 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
 /** Replaces every sealed value in JSON text with its original. `open` decrypts one base 64 value. */
 export function openSealed(json: string, open: (base64: string) => string): string {
   if (!json.includes(PREFIX)) return json;
-  let [result, copiedUpTo] = ['', 0];
+  let result = '';
+  let copiedUpTo = 0;
   for (let start = json.indexOf('"'); start !== -1;) {
     const end = stringEnd(json, start);
     const text = json.slice(start, end);
@@ -97,7 +102,8 @@ function valueEnd(json: string, start: number): number {
     SCALAR_END.lastIndex = start;
     return SCALAR_END.exec(json)!.index;
   }
-  let [at, depth] = [start, 0];
+  let at = start;
+  let depth = 0;
   do {
     const char = json[at];
     if (char === '{' || char === '[') depth += 1;

@@ -163,7 +163,8 @@ export class Slots {
     const verify = (member: number, text: string, signature: string): boolean => {
       const name = `${slot} ${member} ${signature} ${text}`;
       if (this.#verified.has(name)) return true;
-      const [key, bytes] = [members[member]?.key, fromBase64(signature)];
+      const key = members[member]?.key;
+      const bytes = fromBase64(signature);
       if (key === undefined || bytes === null || !this.#crypto.verify(fromHex(key)!, signedBytes(text), bytes)) return false;
       if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
       this.#verified.add(name);

@@ -37,7 +37,8 @@ export async function download(url: URL, path: string, onBytes: OnBytes): Promis
 
 async function transfer(url: URL, path: string, onBytes: OnBytes): Promise<void> {
   let response = await get(url, {});
-  const [etag, total] = [response.headers.get('etag'), Number(response.headers.get('content-length'))];
+  const etag = response.headers.get('etag');
+  const total = Number(response.headers.get('content-length'));
   const partial = `${path}.tmp.${hash('sha256', `${etag ?? randomUUID()} ${total}`).slice(0, 16)}`;
   await mkdir(dirname(path), { recursive: true });
   const file = await open(partial, constants.O_WRONLY | constants.O_CREAT);

@@ -130,7 +130,8 @@ class ModelProcess {
   }
 
   request(request: Omit<ModelRequest, 'id'>): Promise<number[][]> {
-    const [id, answer] = [++this.#lastId, Promise.withResolvers<number[][]>()];
+    const id = ++this.#lastId;
+    const answer = Promise.withResolvers<number[][]>();
     this.#waiting.set(id, answer);
     this.#child.send({ id, ...request });
     return answer.promise;

@@ -43,7 +43,8 @@ export function compoundsWith(word: string, longTerms: string, isSearched: (term
 export function splitCompound(word: string, isKnown: (part: string) => boolean, partsMax = 3): readonly string[] {
   if (!/^\p{L}{6,48}$/u.test(word)) return [];
   for (let length = word.length - 1; length >= PART_MIN; length--) {
-    const [head, tail] = [word.slice(0, length), word.slice(length)];
+    const head = word.slice(0, length);
+    const tail = word.slice(length);
     if (tail.length < PART_MIN) {
       if (/^(?:e?[nrms]|e)$/.test(tail) && isKnown(head)) return [head];
       continue;

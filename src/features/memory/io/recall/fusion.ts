@@ -49,6 +49,7 @@ export function fuseRanks<T>(byWords: readonly T[], byMeaning: readonly T[], cov
 
 /** Adds a reranker's scores to the first ones. Each list is divided by its standard deviation, so their ranges do not matter. */
 export function fuseReranked(first: readonly number[], reranked: readonly number[]): readonly number[] {
-  const [firstUnit, rerankedUnit] = [standardDeviation(first) || 1, standardDeviation(reranked) || 1];
+  const firstUnit = standardDeviation(first) || 1;
+  const rerankedUnit = standardDeviation(reranked) || 1;
   return first.map((score, i) => score / firstUnit + (RERANKER_WEIGHT * reranked[i]!) / rerankedUnit);
 }

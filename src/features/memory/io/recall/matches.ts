@@ -17,8 +17,10 @@ const K1 = 1.2;
  * from `SHORT_TERMS` to `LONG_TERMS` terms. Among short memories, a longer one usually has more information, so the penalty is
  * mild. Among documents, it is more often just wordy, as the usual value of 0.75 assumes.
  */
-const [B_SHORT, B_LONG] = [0.4, 0.75];
-const [SHORT_TERMS, LONG_TERMS] = [40, 120];
+const B_SHORT = 0.4;
+const B_LONG = 0.75;
+const SHORT_TERMS = 40;
+const LONG_TERMS = 120;
 const COMPOUND_WEIGHT = 0.4;
 const FALLBACK_WEIGHT = 0.7;
 /**

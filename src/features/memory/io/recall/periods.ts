@@ -26,7 +26,9 @@ export function findPeriod(query: string, now: number): Period | null {
   if (relative === null) return null;
   const [text, daysAgo] = relative;
   const today = new Date(now);
-  const [year, month, day] = [today.getFullYear(), today.getMonth(), today.getDate()];
+  const year = today.getFullYear();
+  const month = today.getMonth();
+  const day = today.getDate();
   const back = /^(?:last|yesterday)/i.test(text) ? 1 : Number(daysAgo ?? 0);
   if (/month/i.test(text)) return dayOrMonth(text, year, month - back, undefined);
   if (!/week/i.test(text)) return days(text, year, month, day - back, 1);

@@ -113,7 +113,8 @@ export class Ranking {
         this.#loadNeighbours(best());
       }
       const scored = Array.from(groups.values(), (entries) => {
-        const [{ row }, context] = [entries[0]!, this.#inheritedScore(entries[0]!)];
+        const { row } = entries[0]!;
+        const context = this.#inheritedScore(entries[0]!);
         return { entries, score: this.#score(row, context), evidence: this.#evidence(row, context) };
       });
       yield* scored.toSorted((a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed);

@@ -26,7 +26,8 @@ const FUSED_MIN = 60; // at least this many keyword matches are merged with the 
  * Similarities, in standard deviations above that of unrelated text. Below the first, a memory is a result only if it matches a
  * keyword. Below the second, `why` calls it weakly similar.
  */
-const [SIMILAR_MIN, CLEARLY_SIMILAR_MIN] = [2.5, 3.5];
+const SIMILAR_MIN = 2.5;
+const CLEARLY_SIMILAR_MIN = 3.5;
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;
 const GAPS_MAX = 16;
@@ -176,7 +177,8 @@ class Search {
     for (const [i, id] of ids.entries()) {
       const entry = this.#readIfTagged(id);
       if (entry === null || !this.#search.scopes.includes(entry.scope)) continue;
-      const [content, similarity] = [duplicateHash(entry), scores?.[i] ?? CLEARLY_SIMILAR_MIN];
+      const content = duplicateHash(entry);
+      const similarity = scores?.[i] ?? CLEARLY_SIMILAR_MIN;
       const known = matches.get(content);
       const result = known ?? (similarity < SIMILAR_MIN ? null : this.#selection.pick([entry], false));
       if (result === null || similarities.has(content)) continue;

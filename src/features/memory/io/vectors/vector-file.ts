@@ -23,8 +23,11 @@ export const VECTOR_SEGMENT = 'vectors';
 /** The version of the file format. */
 const LAYOUT = 1;
 const PAGE = 1024;
-const [PENDING, EMBEDDED, REJECTED] = [0, 1, 2];
-const [SQLITE_CORRUPT, SQLITE_NOTADB] = [11, 26];
+const PENDING = 0;
+const EMBEDDED = 1;
+const REJECTED = 2;
+const SQLITE_CORRUPT = 11;
+const SQLITE_NOTADB = 26;
 const VECTOR_COLUMNS = 'id TEXT NOT NULL, scope TEXT NOT NULL, bytes BLOB NOT NULL';
 const SCHEMA = `
   CREATE TABLE setting (name TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT;
@@ -107,7 +110,8 @@ export class VectorFile {
 
   /** The model that made the stored vectors: its name, and its vector for a fixed text (`probe`). */
   get model(): Fingerprint | null {
-    const [name, probe] = [this.#setting('model'), this.#setting('probe')];
+    const name = this.#setting('model');
+    const probe = this.#setting('probe');
     return name === null || probe === null ? null : { name, probe: fromBytes(Buffer.from(probe, 'base64')) };
   }
 

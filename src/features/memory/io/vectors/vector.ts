@@ -12,7 +12,9 @@ export function quantize(values: readonly number[]): Vector {
 /** Returns the cosine similarity, from -1 to 1. It is 0 if the dimensions differ or a vector is zero. */
 export function cosine(a: Vector, b: Vector): number {
   if (a.length !== b.length) return 0;
-  let [product, squaresOfA, squaresOfB] = [0, 0, 0];
+  let product = 0;
+  let squaresOfA = 0;
+  let squaresOfB = 0;
   for (let i = 0; i < a.length; i++) {
     product += a[i]! * b[i]!;
     squaresOfA += a[i]! * a[i]!;

@@ -121,7 +121,8 @@ export class Clusters {
 
   /** Returns the stricter of the states of the cluster's breaker and the sector's. */
   breaker(cluster: Cluster, now: number): BreakerState {
-    const [own, sector] = [cluster.state(now), this.sector.state(now)];
+    const own = cluster.state(now);
+    const sector = this.sector.state(now);
     return own === 'closed' || sector === 'open' ? sector : own;
   }
 

@@ -212,7 +212,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   #sendCensus(now: number): void {
-    const [members, last] = [this.#isRetired ? 0 : this.#sector.roster.size, this.#census];
+    const members = this.#isRetired ? 0 : this.#sector.roster.size;
+    const last = this.#census;
     if (!this.hasRootLink() || members === last?.members) return;
     // A change to or from zero members is never delayed.
     if (last !== undefined && members > 0 && last.members > 0 && now < last.at + CENSUS_MS) return;
@@ -307,7 +308,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const { roster, hosts } = this.#sector;
     if (!isHostMessage(message)) return this.#dropHost(host, 'it sent an invalid message', now);
     if (message.type === 'join') {
-      const [members, taken]: [string[], string[]] = [[], []];
+      const members: string[] = [];
+      const taken: string[] = [];
       for (const spec of message.members) {
         const verdict = this.#options.screen?.(host, spec.name) ?? null;
         const hasJoined = verdict !== 'refused' && roster.join(host, spec);

@@ -224,7 +224,8 @@ export class HostRun {
 
   #commit(effects: HostEffect[]): void {
     const delaysResults = this.#prepared >= LARGE_BATCH_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
-    const [at, quietUntil] = [this.#until, delaysResults ? this.#until + QUIET_MS : -Infinity];
+    const at = this.#until;
+    const quietUntil = delaysResults ? this.#until + QUIET_MS : -Infinity;
     for (const batch of [this.#staged, this.#takeReady()]) {
       if (batch === null || batch.names.length === 0) continue;
       this.#commitBatches.push(batch);

@@ -65,8 +65,10 @@ export class Listing {
   #describe(member: Member): MemberInfo {
     const { node, hosts, remotePaths, roster } = this.#sector;
     const path = remotePaths.get(member.host);
-    const [host, root] = [path ?? hosts.links.get(member.host)!.clock(this.#now), this.#rootLink?.clock(this.#now)];
-    const [delayMs, prepareMs] = [this.#delayMs(member), this.#prepareMs(member)];
+    const host = path ?? hosts.links.get(member.host)!.clock(this.#now);
+    const root = this.#rootLink?.clock(this.#now);
+    const delayMs = this.#delayMs(member);
+    const prepareMs = this.#prepareMs(member);
     return {
       name: member.name,
       node,

@@ -254,8 +254,12 @@ export class RootOperation {
 
   /** Once the quorum has committed, tells the sectors to stop waiting for their remote members. */
   #concludeAtQuorum(): void {
-    let [invited, committed] = [this.#begin!.absent.length, 0];
-    for (const part of this.#parts.values()) [invited, committed] = [invited + part.invited, committed + part.committed];
+    let invited = this.#begin!.absent.length;
+    let committed = 0;
+    for (const part of this.#parts.values()) {
+      invited = invited + part.invited;
+      committed = committed + part.committed;
+    }
     if (committed < quorumSize(this.#begin!.terms, invited)) return;
     for (const [node, part] of this.#parts) {
       if (part.isConcluded || part.offer?.remoteMs === undefined) continue;
@@ -379,7 +383,8 @@ export class RootOperation {
   }
 
   #openBallot(payload: ActRequest['payload'], now: number): void {
-    let [leadMs, isCold] = [0, false];
+    let leadMs = 0;
+    let isCold = false;
     for (const [node, { offer }] of this.#parts) {
       if (offer === undefined) continue;
       leadMs = Math.max(leadMs, 2 * (this.#root.sectors.links.get(node)?.delayMs ?? 0) + offer.leadMs);

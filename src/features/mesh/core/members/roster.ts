@@ -137,7 +137,8 @@ export class Roster {
   join(host: string, { name, actions, labels = NO_LABELS, prepareMs, pool }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
-    const [quarantine = null, openUntil] = [this.#quarantines.get(name), this.#tripped.get(name)];
+    const quarantine = this.#quarantines.get(name) ?? null;
+    const openUntil = this.#tripped.get(name);
     const cluster = this.clusters.clusterForNewMember(host, pool, openUntil ?? null);
     if (this.#tripped.delete(name)) cluster.restore(openUntil!);
     const member = {
@@ -236,7 +237,9 @@ export class Roster {
 
   health(now: number): SectorHealthReport {
     this.#expireLost(now);
-    const [{ sector }, clusters, lost] = [this.clusters, this.clusters.all(), this.#lost.size];
+    const { sector } = this.clusters;
+    const clusters = this.clusters.all();
+    const lost = this.#lost.size;
     const counts = { members: this.size + lost, active: 0, quarantined: 0, lost, clusters: clusters.length };
     for (const cluster of clusters) {
       const quarantined = cluster.members.filter(({ quarantine }) => quarantine !== null).length;

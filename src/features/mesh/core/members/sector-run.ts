@@ -122,7 +122,9 @@ export class SectorRun {
         });
       this.#groups.get(member.host)!.members.push(member);
     }
-    let [isCold, leadMs, downMs] = [false, 0, 0];
+    let isCold = false;
+    let leadMs = 0;
+    let downMs = 0;
     let remoteMs: number | undefined;
     for (const [host, { members, remote }] of this.#groups) {
       // The plan does not wait for remote members. The ballot does, as far as the quorum needs them.
@@ -294,7 +296,8 @@ export class SectorRun {
       for (const host of this.#groups.keys()) this.loseHost(host);
     }
     if (this.#hasNewVotes && !this.#isDecided) {
-      let [prepared, declined] = [0, 0];
+      let prepared = 0;
+      let declined = 0;
       for (const group of this.#groups.values()) {
         // If a host has results before the decision, it has given up, so all its members count as declined.
         prepared += group.results.length > 0 ? 0 : group.prepared;
@@ -366,7 +369,8 @@ export class SectorRun {
    * - A later root sent it with `shiftMs`, the first root's clock minus its own: add that to the link's current offset.
    */
   #decisionClock(from: RootLink, { isOwn, shiftMs }: Decide, now: number): ClockEstimate & { readonly at: number } {
-    const [current, origin] = [from.link.clock(now), this.#origin];
+    const current = from.link.clock(now);
+    const origin = this.#origin;
     if (isOwn) return { ...current, at: now };
     if (shiftMs === undefined) return origin;
     // Derive the offset from the current root's clock. All sectors then agree on T, however far they have drifted since the first
@@ -398,7 +402,8 @@ export class SectorRun {
 
   #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {
     const results = [...this.#groups.values()].flatMap((group) => group.results);
-    const [listed, summarized]: [MemberResult[], MemberResult[]] = [[], []];
+    const listed: MemberResult[] = [];
+    const summarized: MemberResult[] = [];
     for (const one of results) (windowMs === undefined || isException(one, windowMs, reason) ? listed : summarized).push(one);
     for (const members of chunks(listed)) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
     if (summarized.length > 0) link.send({ type: 'summary', run, counts: countOutcomes(summarized, windowMs!) });

@@ -95,8 +95,10 @@ export function findDeclarations(path: string, text: string): Declaration[] {
     if (line.length > LINE_CHARS_MAX || line.trim() === '') continue;
     const name = top.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
     const indent = /^\s*/.exec(line)![0];
-    if (indent === '') [isInType, memberIndent] = [name !== undefined && OPENS_TYPE.test(line), null];
-    else memberIndent ??= indent;
+    if (indent === '') {
+      isInType = name !== undefined && OPENS_TYPE.test(line);
+      memberIndent = null;
+    } else memberIndent ??= indent;
     const member = isJavaScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
     const declared = name ?? member;
     if (declared === undefined || KEYWORD.test(declared)) continue;
@@ -125,7 +127,9 @@ function signatureAt(lines: readonly string[], at: number, terminators: string):
     .replaceAll(/\/\*[^]*?\*\/|(?:^|\s)(?:\/\/|# ).*/g, '');
   // In `const f = (a) => ...` the parameters follow the first `=`, so that `=` does not end the signature.
   const isFunctionValue = /^[^(=\n]*= ?(?:async )?(?:function\b|\([^()]*\)(?:: [^=\n]+)? ?=>)/.test(text);
-  let [depth, end, equalsToSkip] = [0, 0, isFunctionValue ? 1 : 0];
+  let depth = 0;
+  let end = 0;
+  let equalsToSkip = isFunctionValue ? 1 : 0;
   for (; end < text.length; end++) {
     const char = text[end]!;
     if (depth === 0 && char === '=' && equalsToSkip-- > 0) continue;

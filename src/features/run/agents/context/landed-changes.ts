@@ -69,11 +69,14 @@ export async function describeChange(
 }
 
 function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
-  const [was, now] = [findDeclarations(path, before), findDeclarations(path, after)];
-  const [old, current] = [new Set(was.map(({ signature }) => signature)), new Set(now.map(({ signature }) => signature))];
+  const was = findDeclarations(path, before);
+  const now = findDeclarations(path, after);
+  const old = new Set(was.map(({ signature }) => signature));
+  const current = new Set(now.map(({ signature }) => signature));
   const gone = was.filter(({ signature }) => !current.has(signature));
   const fresh = now.filter(({ signature }) => !old.has(signature));
-  const [goneNames, freshNames] = [new Set(gone.map(({ name }) => name)), new Set(fresh.map(({ name }) => name))];
+  const goneNames = new Set(gone.map(({ name }) => name));
+  const freshNames = new Set(fresh.map(({ name }) => name));
   return [
     ...fresh.map(({ name, signature }) => ({
       path,

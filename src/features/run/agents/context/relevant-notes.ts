@@ -24,7 +24,8 @@ export function isRelevant(why: string, title: string, text: string): boolean {
   const reasons = why.split(' · ');
   if (reasons.includes('semantically similar')) return true;
   const listed = reasons[0]!.startsWith('matches ') ? reasons[0]! : '';
-  const [lowerTitle, lowerText] = [title.toLowerCase(), text.toLowerCase()];
+  const lowerTitle = title.toLowerCase();
+  const lowerText = text.toLowerCase();
   // A generic word can also be a name: in code font, before a parenthesis, or in a task that has nothing else, such as "Fix add".
   const isBare = lowerText.trim().split(/\s+/).every(isGeneric);
   const isSpecific = (word: string): boolean =>

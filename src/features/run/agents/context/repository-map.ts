@@ -79,7 +79,8 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   if (mayFit && render(fileCount, fileCount).length <= chars) return render(fileCount, fileCount);
   const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;
   const renderWithSymbolsOf = (count: number): string => render(hasAllNames ? fileCount : count, count);
-  let [low, high] = [0, Math.min(fileCount, chars)];
+  let low = 0;
+  let high = Math.min(fileCount, chars);
   // Binary search for the largest number of files whose symbols fit.
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);

@@ -183,7 +183,8 @@ export class SharedMemory {
     const matches = [...general, ...found.filter(({ id }) => !general.some((one) => one.id === id))].slice(0, bounds.limit);
     let charsLeft = bounds.all;
     const notes = matches.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
-      const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(fullText)];
+      const name = from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-');
+      const masked = mask(fullText);
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
       // Skip an entry that does not fit. Also hide the coding agents' proposals from the reviewer agent. Nobody has checked them,
       // so they must not influence the review of later changes.

@@ -17,7 +17,8 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
   if (skills.length === 0) return '';
   const texts = await objects.texts(skills.map(({ blob }) => blob!));
   const parts: string[] = [];
-  let [fullTextChars, totalChars] = [0, 0];
+  let fullTextChars = 0;
+  let totalChars = 0;
   for (const { path, blob } of skills) {
     const text = texts.get(blob!)?.replaceAll('\r\n', '\n').trim();
     const fits = text !== undefined && fullTextChars + text.length <= WHOLE_CHARS_MAX;

@@ -148,7 +148,8 @@ export async function workFor(
   };
 
   const askMemory: AskMemory = async ({ workspace }, request) => {
-    const [id, call] = [attemptIds.get(workspace), (calls += 1)];
+    const id = attemptIds.get(workspace);
+    const call = (calls += 1);
     if (id === undefined) return { ok: false, detail: 'the attempt has ended' };
     const answered = new Promise<ControlAnswer>((resolve) => answers.set(call, resolve));
     channel.send({ do: 'memory', id, call, request });

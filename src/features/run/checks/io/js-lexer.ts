@@ -21,7 +21,9 @@ const BEFORE_PLAIN_SLASH = /(?<=[\w$)\]])!(?= \/[ =])|<(?=\/[A-Za-z>])|(?<=\}) (
 /** Accepts any text. Throws a `RangeError` only for a single literal of several million characters. */
 export function lex(text: string): Lexeme[] {
   const lexemes: Lexeme[] = [];
-  let [at, line, depth] = [0, 1, 0];
+  let at = 0;
+  let line = 1;
+  let depth = 0;
   for (const token of jsTokens(text.replace(BEFORE_PLAIN_SLASH, '@'))) {
     const source = text.slice(at, at + token.value.length);
     at += source.length;

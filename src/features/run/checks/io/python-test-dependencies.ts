@@ -149,7 +149,8 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
   add('Pipfile', 'main', '', pipfile.packages);
   add('Pipfile', 'group', 'dev', pipfile['dev-packages']);
   const manifest = await readToml(await read('pyproject.toml'));
-  const [project, tool] = [table(manifest.project), table(manifest.tool)];
+  const project = table(manifest.project);
+  const tool = table(manifest.tool);
   const poetry = table(tool.poetry);
   const addGroups = (kind: Declared['kind'], groups: unknown): void => {
     for (const [group, list] of Object.entries(table(groups))) {

@@ -143,7 +143,8 @@ export class Replies {
     const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
     while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
-    const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
+    const id = followUpId(number);
+    const agent = task.attempts.at(-1)!.agent;
     // Only the original commit stands for the task, so that reverting a follow-up does not make the whole task run again.
     const { identity: _original, isFollowUp: _continued, ...originalSpec } = this.#state.tasks.get(follows)!.spec;
     const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec);

@@ -26,7 +26,8 @@ export class TaskControl {
   add(request: work.AddTask): void {
     const { run, tasks } = this.#state;
     const { by, more = [] } = request;
-    const [records, all] = [[...tasks.values()], [request, ...more]];
+    const records = [...tasks.values()];
+    const all = [request, ...more];
     if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
     const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities } of all) {

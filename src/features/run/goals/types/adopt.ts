@@ -46,7 +46,8 @@ export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
     return map;
   };
   const keysBefore = new Set(before.items.map(({ key }) => key));
-  const [countsBefore, countsAfter] = [count(before.items), count(after.items)];
+  const countsBefore = count(before.items);
+  const countsAfter = count(after.items);
   const closed: string[] = [];
   const opened: CompilerError[] = [];
   for (const item of before.items) {

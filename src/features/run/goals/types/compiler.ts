@@ -196,7 +196,8 @@ export class Compiler {
   coverage(): Coverage {
     const { ts, program } = this;
     const checker = program.getTypeChecker();
-    let [identifiers, typed] = [0, 0];
+    let identifiers = 0;
+    let typed = 0;
     for (const path of this.#files) {
       const source = program.getSourceFile(this.virtualPath(path));
       if (source === undefined) continue;

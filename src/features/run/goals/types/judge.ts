@@ -31,10 +31,8 @@ const all = [...refused];
 if (all.length === 0) {
   for (const path of changed) {
     const before = join(question.base, path);
-    const [baseText, candidateText] = [
-      existsSync(before) ? readFileSync(before, 'utf8') : '',
-      readFileSync(join(question.workspace, path), 'utf8'),
-    ];
+    const baseText = existsSync(before) ? readFileSync(before, 'utf8') : '';
+    const candidateText = readFileSync(join(question.workspace, path), 'utf8');
     for (const complaint of newLintMessages(question.workspace, input.package, path, baseText, candidateText))
       all.push({ rule: 'noise', detail: `${path}: ${complaint}` });
   }

@@ -22,7 +22,8 @@ export function newLintMessages(workspace: string, directory: string, path: stri
       if (!existsSync(bin) || !readdirSync(at).some((name) => config.test(name))) continue;
       const file = join(workspace, path);
       const runTool = tool === 'eslint' ? eslint : tool === 'prettier' ? prettier : biome;
-      const [messagesBefore, messagesAfter] = [runTool(bin, at, file, before), runTool(bin, at, file, after)];
+      const messagesBefore = runTool(bin, at, file, before);
+      const messagesAfter = runTool(bin, at, file, after);
       if (messagesBefore === null || messagesAfter === null) continue;
       const left = [...messagesBefore];
       for (const message of messagesAfter) {

@@ -85,7 +85,8 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   const notes: string[] = [];
   const stableLabels = new Map<string, string>();
   const instrumentedFiles: { path: string; first: number; count: number; code: string }[] = [];
-  let [firstFunction, firstClass] = [0, 0];
+  let firstFunction = 0;
+  let firstClass = 0;
   for (const path of files) {
     const text = readFileSync(join(copy, path), 'utf8');
     const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);

@@ -11,7 +11,8 @@ export class CommitLog {
   readonly #options: { readonly cwd: string; readonly gitDir: string };
 
   constructor(io: GitIo, { commonDir }: Repository) {
-    [this.#io, this.#options] = [io, { cwd: commonDir, gitDir: commonDir }];
+    this.#io = io;
+    this.#options = { cwd: commonDir, gitDir: commonDir };
   }
 
   /** Returns the commits of `revisions`, with parents before their children. A revision that no longer exists is ignored. */

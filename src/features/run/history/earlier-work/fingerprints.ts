@@ -26,12 +26,17 @@ export const PATCH_OPTIONS: readonly string[] = [
 /** Returns the fingerprint of each commit in a log. */
 export function parseFingerprints(log: string): Map<string, Fingerprint> {
   const commits = new Map<string, Fingerprint>();
-  let [current, file, blobs, isInHunk] = [new Map<string, number>(), '', ['', ''], false];
+  let current = new Map<string, number>();
+  let file = '';
+  let blobs = ['', ''];
+  let isInHunk = false;
   const count = (text: string, sign: number): void => addTo(current, file, sign * hash('sha256', text, 'buffer').readUInt32BE());
   for (const line of log.split('\n')) {
     if (line.startsWith('commit ')) commits.set(line.slice('commit '.length), (current = new Map()));
-    else if (line.startsWith('diff ')) [file, isInHunk] = [line, false];
-    else if (line.startsWith('@@')) isInHunk = true;
+    else if (line.startsWith('diff ')) {
+      file = line;
+      isInHunk = false;
+    } else if (line.startsWith('@@')) isInHunk = true;
     else if (isInHunk) {
       if (line[0] === '+' || line[0] === '-') count(line.slice(1), line[0] === '+' ? 1 : -1);
     } else if (line.startsWith('index ')) blobs = line.split(' ')[1]!.split('..');

@@ -46,13 +46,16 @@ export async function findLandedTasks(
   isAnyDiffEvidence = false,
   after?: string,
 ): Promise<LandedTasks> {
-  const [landed, reverted] = [new Map<string, string>(), new Map<string, string>()];
-  const [edited, moved] = [new Map<string, string>(), new Map<string, string>()];
+  const landed = new Map<string, string>();
+  const reverted = new Map<string, string>();
+  const edited = new Map<string, string>();
+  const moved = new Map<string, string>();
   // Only this search reads the whole history. Everything else starts at the list's oldest task.
   const named = new Map<string, readonly string[]>();
   const searched = after === undefined ? [base] : [base, `^${after}`];
   for (const logged of await log.read(searched, ['--grep=Skein-Task: ', `--grep=${IDENTITY_TRAILER}: `])) {
-    const [{ commit }, matches] = [logged, match(logged)];
+    const { commit } = logged;
+    const matches = match(logged);
     if (matches.same.length > 0) named.set(commit, matches.same);
     for (const task of matches.edited) edited.set(task, commit);
     for (const task of matches.moved) moved.set(task, commit);

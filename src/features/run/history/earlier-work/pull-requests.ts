@@ -39,7 +39,8 @@ export class PullRequests {
   #forge: Forge | null = null;
 
   private constructor(top: string) {
-    [this.#top, this.#deliveries] = [top, new Deliveries(top)];
+    this.#deliveries = new Deliveries(top);
+    this.#top = top;
   }
 
   static async open(top: string, kind: PublishOptions['forge'], baseBranch: string | undefined): Promise<PullRequests> {
@@ -85,7 +86,8 @@ export class PullRequests {
     const forge = await openForge({ kind, remoteUrl, env: process.env });
     const names = [...(await forge.versions('skein/')).keys()].filter((name) => RUN_BRANCH.test(name));
     if (names.length > 0) {
-      const [remote, variables] = [target.pushUrl ?? target.remote, await forge.gitEnvironment()];
+      const remote = target.pushUrl ?? target.remote;
+      const variables = await forge.gitEnvironment();
       const listed = await this.#run(['git', 'ls-remote', '--', remote, ...names.map((name) => `refs/heads/${name}`)], variables);
       const tips = [...listed.matchAll(/^(\w+)\trefs\/heads\/(.+)$/gm)].flatMap(([, commit, name]): BranchTip[] =>
         names.includes(name!) ? [{ name: name!, commit: commit!, kind: 'open' }] : [],

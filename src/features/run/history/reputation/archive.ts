@@ -51,7 +51,8 @@ export async function extractFromStores<T>(places: Places, extract: (view: RunVi
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
   const unreadable: string[] = [];
-  const [previousCache, nextCache] = [extractCache.get(extract), new Map<string, readonly unknown[]>()];
+  const previousCache = extractCache.get(extract);
+  const nextCache = new Map<string, readonly unknown[]>();
   extractCache.set(extract, nextCache);
   const items = runs.flatMap((run) => {
     try {
@@ -96,7 +97,8 @@ export async function readRecords<T>(
   isWanted: (name: string) => boolean,
   isValid: (value: unknown) => value is T,
 ): Promise<ReadResult<T>> {
-  const [items, unreadable]: [T[], string[]] = [[], []];
+  const items: T[] = [];
+  const unreadable: string[] = [];
   const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') unreadable.push(`${directory}: ${error.message}`);
     return [];

@@ -73,7 +73,8 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
     }),
   );
   const attempts = tasks.flatMap((task) => {
-    const [tried, failed] = [new Set<string>(), new Set<string>()];
+    const tried = new Set<string>();
+    const failed = new Set<string>();
     return task.attempts.flatMap((attempt): AttemptHistory[] => {
       const { agent, outcome, cost } = attempt;
       const verdict = isOutage(attempt) ? null : attemptVerdict(attempt);

@@ -103,7 +103,9 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
   const isFaulty = (id: string): boolean => reverts.has(id) || repaired.has(id);
   for (const attempt of attempts) {
     const { agent, verdict, isFirst, after, cost, landing } = attempt;
-    const [agentSums, weight, revert] = [sumsFor(agent), weightAt(attempt.at), reverts.get(attempt.id)];
+    const agentSums = sumsFor(agent);
+    const weight = weightAt(attempt.at);
+    const revert = reverts.get(attempt.id);
     agentSums.priced.spent += (cost ?? 0) * weight;
     if (attempt.isCostOnly === true) continue;
     const isStillLanded = landing !== undefined && revert === undefined;
@@ -175,10 +177,13 @@ function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, numb
     [...agentSums.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
   );
   const solve = (edges: readonly Edge[]): Float64Array => {
-    const [from, to, value] = [edges.map(([i]) => i), edges.map(([, j]) => j), edges.map(([, , v]) => v)];
+    const from = edges.map(([i]) => i);
+    const to = edges.map(([, j]) => j);
+    const value = edges.map(([, , v]) => v);
     return eigenTrust({ peers: checksPeer + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] }, RESTART);
   };
-  const [rated, unrated] = [solve([...verdicts, ...ratings]), solve(verdicts)];
+  const rated = solve([...verdicts, ...ratings]);
+  const unrated = solve(verdicts);
   return new Map(agents.map((agent, i) => [agent, rated[i]! / (rated[i]! + unrated[i]!)]));
 }
 

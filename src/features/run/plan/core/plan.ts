@@ -307,7 +307,8 @@ function formatRecommendation(
     gateLength >= criticalLength
       ? `the checks of all changes alone take ${formatDuration(gateLength)}`
       : `${plan.criticalPath.length} of the ${tasks} tasks depend on each other and take ${formatDuration(criticalLength)} in sequence`;
-  const [withMore, withOne] = [formatDuration(makespan), formatDuration(sequential)];
+  const withMore = formatDuration(makespan);
+  const withOne = formatDuration(sequential);
   const saving =
     withMore === withOne ? `no time, about ${withOne} either way` : `little, about ${withMore} instead of ${withOne}`;
   return `Sequential: more agents would save ${saving}, because ${why}${overTimeNote}.`;

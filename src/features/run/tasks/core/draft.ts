@@ -195,7 +195,8 @@ export class Diagnostics {
   /** Converts a line of the combined sequence to a file and its line. */
   locate(line: number): Pick<TaskProblem, 'file' | 'line'> {
     // A binary search, because a service locates every task of a large folder at each poll.
-    let [low, high] = [0, this.sources.length];
+    let low = 0;
+    let high = this.sources.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.sources[middle]!.offset < line) low = middle + 1;

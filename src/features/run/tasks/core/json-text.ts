@@ -11,7 +11,8 @@ const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
 /** Returns a problem if the text is too large or too deeply nested to parse, and otherwise null. */
 export function jsonSizeProblem(text: string): TaskProblem | null {
-  let [depth, containers] = [0, 0];
+  let depth = 0;
+  let containers = 0;
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
     if (char === '"') i = stringEnd(text, i);
@@ -60,8 +61,10 @@ export function jsonError(text: string): TaskProblem {
     } else if (expected === 'value' && (char === '[' || char === '{')) {
       closers.push(char === '[' ? ']' : '}');
       expected = char === '[' ? 'value' : 'key';
-    } else if (expected === 'value' && SCALAR.test(text)) [i, expected] = [SCALAR.lastIndex - 1, 'comma'];
-    else if (char === '/' || char === '#') return error(i, 'a comment', 'remove it; JSON allows no comments');
+    } else if (expected === 'value' && SCALAR.test(text)) {
+      i = SCALAR.lastIndex - 1;
+      expected = 'comma';
+    } else if (char === '/' || char === '#') return error(i, 'a comment', 'remove it; JSON allows no comments');
     else {
       const after = closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
       const wanted = { value: 'a value', key: 'a key in double quotes', colon: 'a colon', comma: after }[expected];
@@ -86,15 +89,20 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
   // The open arrays and objects, innermost last, each with its parsed value. `lines` is null for an object.
   const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
   // `keyStart` and `keyEnd` delimit the latest string, which is the key if a nested value opens in an object.
-  let [line, keyStart, keyEnd, startsEntry] = [1, 0, 0, false];
+  let line = 1;
+  let keyStart = 0;
+  let keyEnd = 0;
+  let startsEntry = false;
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
     if (char === '\n') line++;
     if (char <= ' ') continue;
     const inner = open.at(-1);
     if (startsEntry && char !== ']') inner?.lines?.push(line);
-    if (char === '"') [keyStart, keyEnd] = [i, (i = stringEnd(text, i))];
-    else if (char === '}' || char === ']') open.pop();
+    if (char === '"') {
+      keyEnd = i = stringEnd(text, i);
+      keyStart = i;
+    } else if (char === '}' || char === ']') open.pop();
     else if (char === '{' || char === '[') {
       let value = inner === undefined ? root : undefined;
       if (Array.isArray(inner?.value)) value = inner.value[(inner.lines?.length ?? 0) - 1];

@@ -156,7 +156,10 @@ class ListReader {
         while ((sections.at(-1)!.heading?.level ?? 0) >= block.level) sections.pop();
         sections.push({ heading: block, intro: [] });
         if (mentionsAttribute(block.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
-        [pending, lead, label, hasTasks] = [[], [], undefined, false];
+        pending = [];
+        lead = [];
+        label = undefined;
+        hasTasks = false;
         continue;
       }
       if (block.kind !== 'item') label = block;
@@ -175,7 +178,8 @@ class ListReader {
         lead = pending.length > 0 && this.#isLabel(pending.at(-1)!) ? pending.splice(-1) : [];
         section.intro = pending;
       } else if (pending.length > 0) lead = pending;
-      [pending, hasTasks] = [[], true];
+      pending = [];
+      hasTasks = true;
       const path = sections.flatMap(({ heading }) =>
         heading === null || heading.title === '' ? [] : heading.title.slice(0, 500),
       );

@@ -122,7 +122,10 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
       continue;
     }
     const isParallel = draftTitle(draft).includes('[P]');
-    if (!isParallel || parallelSection !== section) [previous, current] = [current, []];
+    if (!isParallel || parallelSection !== section) {
+      previous = current;
+      current = [];
+    }
     parallelSection = isParallel ? section : null;
     draft.after = previous;
     current.push(draft);

@@ -111,7 +111,9 @@ function parseBlocks(lines: readonly string[]): Node {
  */
 function lengthenOuterFences(lines: string[]): void {
   // The line of the outermost open fence, the number of open fences, and whether an inner fence was seen.
-  let [start, depth, isNested] = [0, 0, false];
+  let start = 0;
+  let depth = 0;
+  let isNested = false;
   // A fence without a language opens an inner block if it follows a blank line or a colon, and has text directly below it.
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
@@ -123,10 +125,14 @@ function lengthenOuterFences(lines: string[]): void {
     if (longFence !== '') return;
     const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]!.trim();
     if (info === undefined) return;
-    if (depth === 0) [start, depth, isNested] = [i, 1, false];
-    else if (/```\s*(?:markdown|md)\s*$/.test(lines[start]!) && (info !== '' || (depth === 1 && isIntroduced(i))))
-      [depth, isNested] = [depth + 1, true];
-    else if (info === '') depth--;
+    if (depth === 0) {
+      start = i;
+      depth = 1;
+      isNested = false;
+    } else if (/```\s*(?:markdown|md)\s*$/.test(lines[start]!) && (info !== '' || (depth === 1 && isIntroduced(i)))) {
+      depth = depth + 1;
+      isNested = true;
+    } else if (info === '') depth--;
     if (depth === 0 && isNested) for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
   });
 }

@@ -171,7 +171,8 @@ export class RecordReader {
     byName.delete('');
     const find = (end: Draft | string): Draft | undefined => (typeof end === 'string' ? byName.get(end.toLowerCase()) : end);
     for (const [from, to] of this.#links) {
-      const [child, parent] = [find(from), find(to)];
+      const child = find(from);
+      const parent = find(to);
       if (child === undefined || parent === undefined || child.parent !== null) continue;
       let depth = 0;
       for (let above: Draft | null = parent; above !== null && depth < DEPTH_MAX; above = above.parent)

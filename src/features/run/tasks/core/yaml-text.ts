@@ -83,7 +83,8 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
 
 /** Returns the line on which `[` and `{` (YAML's "flow" style) are nested too deeply, or 0 if they never are. */
 function deepFlowLine(text: string): number {
-  let [depth, deepest] = [0, 0];
+  let depth = 0;
+  let deepest = 0;
   for (const [char] of text.matchAll(/[[\]{}]/g))
     deepest = Math.max(deepest, (depth = Math.max(0, depth + ('[{'.includes(char) ? 1 : -1))));
   if (deepest <= NESTING_MAX) return 0;

@@ -90,7 +90,9 @@ export class DraftSpending {
       await recordStandaloneSpending(this.#places.money, this.#spec.run, spent, reserved);
     }
     if (spent + this.tokens + this.unknown === 0) return;
-    const [at, agent, model] = [this.#startedAt, this.#agent.name, this.#model ?? configuredModel(this.#agent)];
+    const at = this.#startedAt;
+    const agent = this.#agent.name;
+    const model = this.#model ?? configuredModel(this.#agent);
     const amounts = { cost: spent, tokens: this.tokens, isEstimate: this.isEstimate, unknownAttempts: this.unknown };
     const save = async (): Promise<void> =>
       (await import('../../history/spending.ts')).saveCharges(this.#places, String(process.pid), [

@@ -119,7 +119,8 @@ function compareCounts(
   flaky: ReadonlySet<string>,
   violations: Violations,
 ): void {
-  const [was, is] = [testCounts(before), testCounts(after)];
+  const was = testCounts(before);
+  const is = testCounts(after);
   if (was === null || is === null || flaky.has(before.check) || onlyUnstableFailed(after, flaky)) return;
   if (is.failed > was.failed)
     violations.add('test-failed', `${before.check}: the number of failing tests rose from ${was.failed} to ${is.failed}`);
@@ -149,7 +150,8 @@ function isBetter(before: work.CheckVerdict, after: work.CheckVerdict, flaky: Re
   if (after.status !== 'red' && after.status !== 'green') return false;
   const passes = (testCounts(after)?.passed ?? 0) > 0;
   if (before.status === 'unavailable' || before.status === 'timed-out') return passes;
-  const [was, is] = [countFailingTests(before, flaky), countFailingTests(after, flaky)];
+  const was = countFailingTests(before, flaky);
+  const is = countFailingTests(after, flaky);
   if (before.status === 'red' && was === null && passes) return true;
   return (was !== null && is !== null && is < was) || after.findings.length < before.findings.length;
 }

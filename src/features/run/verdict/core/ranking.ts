@@ -16,7 +16,8 @@ export function rankContenders({ attempts }: work.TaskRecord): work.AttemptRecor
   const crossTests = crossTestsAmong(contenders);
   const keys = new Map(contenders.map((attempt) => [attempt, weaknesses(attempt, crossTests)]));
   return contenders.toSorted((a, b) => {
-    const [first, second] = [keys.get(a)!, keys.get(b)!];
+    const first = keys.get(a)!;
+    const second = keys.get(b)!;
     return first.map(([, value], at) => value - second[at]![1]).find((difference) => difference !== 0) ?? 0;
   });
 }

@@ -19,8 +19,13 @@ const IDENTITIES: readonly ((result: Result) => string | null)[] = [
 
 /** Returns the results that only `after` has. Matching is one to one, so a second copy of an old result counts as new. */
 export function newResults(before: readonly Result[], after: readonly Result[]): readonly Result[] {
-  let [old, added] = [before, after];
-  for (const identity of IDENTITIES) [old, added] = [without(old, added, identity), without(added, old, identity)];
+  let old = before;
+  let added = after;
+  for (const identity of IDENTITIES) {
+    const unmatched = without(old, added, identity);
+    added = without(added, old, identity);
+    old = unmatched;
+  }
   return added;
 }
 

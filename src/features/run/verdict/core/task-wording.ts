@@ -112,7 +112,8 @@ function namesTest(taskText: string, title: string): boolean {
 
 /** Whether `part` occurs in `text` as whole words, ignoring case. */
 function hasWords(text: string, part: string): boolean {
-  const [lower, wanted] = [text.toLowerCase(), part.toLowerCase()];
+  const lower = text.toLowerCase();
+  const wanted = part.toLowerCase();
   for (let at = lower.indexOf(wanted); at >= 0; at = lower.indexOf(wanted, at + 1))
     if (!/\w/.test(lower[at - 1] ?? '') && !/^\/?\w/.test(lower.slice(at + wanted.length, at + wanted.length + 2))) return true;
   return false;

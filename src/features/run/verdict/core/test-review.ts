@@ -125,7 +125,9 @@ export function previousFailures(
   if (before.tests !== null && previous.tests !== null)
     return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
   // Without test names, compare the counts.
-  const [was, previousCounts, is] = [testCounts(before), testCounts(previous), after === null ? null : testCounts(after)];
+  const was = testCounts(before);
+  const previousCounts = testCounts(previous);
+  const is = after === null ? null : testCounts(after);
   if (was === null || flaky.has(check)) return [];
   if (is !== null && (previousCounts?.failed ?? 0) > is.failed)
     return [`${check}: failing tests pass only in their edited version`];

@@ -71,11 +71,13 @@ async function testsStartPrograms(root: string): Promise<boolean> {
 }
 
 function observe(text: string, blocks: readonly RegExpExecArray[], doubt: string | null): Observation {
-  const [source, code] = [text.split('\n'), sourceViews(text, 'c').code.split('\n')];
+  const source = text.split('\n');
+  const code = sourceViews(text, 'c').code.split('\n');
   // Columns count bytes, from 1.
   const offset = (line: number, column: number): number =>
     Buffer.from(source[line - 1] ?? '').toString('utf8', 0, column - 1).length;
-  const [executable, ran] = [new Set<number>(), new Set<number>()];
+  const executable = new Set<number>();
+  const ran = new Set<number>();
   for (const block of blocks) {
     const [from = 0, fromColumn = 0, to = 0, toColumn = 0, count = 0] = block.slice(2).map(Number);
     for (let line = from; line <= Math.min(to, code.length); line++) {

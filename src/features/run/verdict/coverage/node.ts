@@ -234,7 +234,8 @@ function toPath(url: string): string {
 function mayBeBuiltFrom(script: string, source: string): boolean {
   if (script === source || BUILD_OUTPUT.test(source)) return false;
   if (BUILD_OUTPUT.test(script)) return true;
-  const [built, original] = [parse(script), parse(source)];
+  const built = parse(script);
+  const original = parse(source);
   if (isTestFile(script)) return false;
   if (built.name === original.name && /^\.[cm]?js$/.test(built.ext) && /tsx?$|jsx$/.test(original.ext)) return true;
   return /(?:^|\/)src\//.test(source) && /(?:^|\/)lib\//.test(script) && !/(?:^|\/)src\//.test(script);

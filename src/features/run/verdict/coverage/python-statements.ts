@@ -14,7 +14,10 @@ const NOT_EXECUTABLE = /^(?:"+|(?:else|try|finally):)$/;
 
 export function pythonStatements(source: string): PythonStatement[] {
   const statements: PythonStatement[] = [];
-  let [line, first, depth, shape] = [1, 0, 0, ''];
+  let line = 1;
+  let first = 0;
+  let depth = 0;
+  let shape = '';
   let lines = new Set<number>();
   for (const [token, tripleQuote, quote] of `${source}\n`.matchAll(TOKEN)) {
     const start = line;
@@ -22,7 +25,9 @@ export function pythonStatements(source: string): PythonStatement[] {
     if (token === '\n' && depth <= 0) {
       if (shape !== '' && !NOT_EXECUTABLE.test(shape))
         statements.push({ span: Array.from({ length: line - first }, (_, index) => first + index), lines: [...lines] });
-      [depth, shape, lines] = [0, '', new Set()];
+      depth = 0;
+      shape = '';
+      lines = new Set();
     }
     if (/^[#\\\n]/.test(token)) continue;
     if (shape === '') first = start;

@@ -14,7 +14,8 @@ const ASSIGNMENT = /(?<=^|[\s;&|(])PYTHONPATH=(?=[^\s;&|])(?!""|'')/g;
 const DISPLACED = "another tool replaced Python's trace function, and its report leaves the file out";
 
 export async function pythonCollector({ root, directory, files }: CollectorInput): Promise<Collector> {
-  const [hook, log] = [join(directory, 'hook'), join(directory, 'log')];
+  const hook = join(directory, 'hook');
+  const log = join(directory, 'log');
   const settings = {
     ROOT: root,
     LOG: log,
@@ -57,7 +58,8 @@ function observe(text: string, index: string, events: readonly (readonly string[
   const compiled = values('code').map((lines) => new Set(lines.split(',').map(Number)));
   if (compiled.length === 0) return 'Python could not compile it';
   const traced = new Set(values('ran').map(Number));
-  const [executable, ran] = [new Set<number>(), new Set<number>()];
+  const executable = new Set<number>();
+  const ran = new Set<number>();
   for (const { span, lines } of pythonStatements(text)) {
     const hasRun = span.some((line) => traced.has(line));
     if (!hasRun && !compiled.every((code) => span.some((line) => code.has(line)))) continue;

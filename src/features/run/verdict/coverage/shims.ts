@@ -8,7 +8,8 @@ import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
  * and the environment.
  */
 export async function shimPrograms(directory: string, names: readonly string[], script: string): Promise<string> {
-  const [bin, shim] = [join(directory, 'bin'), join(directory, 'shim')];
+  const bin = join(directory, 'bin');
+  const shim = join(directory, 'shim');
   await mkdir(bin);
   const text = `#!/bin/sh
 bin=${singleQuoted(bin)}

@@ -5,7 +5,9 @@ const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/
 /** Maps each 1-based line of the source with the index `wanted` to the offsets of the code that was generated from it. */
 export function generatedOffsets(mappings: string, lineLengths: readonly number[], wanted: number): Map<number, number[]> {
   const offsets = new Map<number, number[]>();
-  let [lineStart, source, line] = [0, 0, 1];
+  let lineStart = 0;
+  let source = 0;
+  let line = 1;
   for (const [index, segments] of mappings.split(';').entries()) {
     let column = 0;
     for (const segment of segments.split(',')) {
@@ -26,14 +28,16 @@ export function generatedOffsets(mappings: string, lineLengths: readonly number[
 
 function decodeVlq(segment: string): number[] {
   const values: number[] = [];
-  let [value, shift] = [0, 0];
+  let value = 0;
+  let shift = 0;
   for (const character of segment) {
     const digit = BASE64.indexOf(character);
     value += (digit & 31) << shift;
     shift += 5;
     if (digit >= 32) continue;
     values.push(value % 2 === 1 ? -(value >>> 1) : value >>> 1);
-    [value, shift] = [0, 0];
+    value = 0;
+    shift = 0;
   }
   return values;
 }

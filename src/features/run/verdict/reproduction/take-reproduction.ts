@@ -134,7 +134,8 @@ async function readFiles(
   const listing = await gitOk(io, ['ls-tree', '-z', tree, '--', ...changed.map(({ path }) => path)], options);
   const files: ReproductionFile[] = [];
   for (const row of listing.split('\0')) {
-    const [mode, path] = [row.slice(0, 6), row.slice(row.indexOf('\t') + 1)];
+    const mode = row.slice(0, 6);
+    const path = row.slice(row.indexOf('\t') + 1);
     if (mode === '100644' || mode === '100755') files.push({ path, mode, content: (await readFile(io, options, tree, path))! });
   }
   return files;

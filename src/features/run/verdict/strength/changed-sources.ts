@@ -117,11 +117,13 @@ function nonTextKind(mode: string, text: string | null): string | null {
 
 /** Returns the contiguous edits between two versions of a file. */
 export function findEdits({ before, after }: FileTexts): Edit[] {
-  const [oldLines, lines] = [splitLines(before), splitLines(after)];
+  const oldLines = splitLines(before);
+  const lines = splitLines(after);
   const parts = before === null || after === null ? undefined : diffArrays(oldLines, lines, { maxEditLength: EDIT_LENGTH_MAX });
   if (parts === undefined) return [{ oldStart: 0, oldEnd: oldLines.length, start: 0, end: lines.length }];
   const edits: Edit[] = [];
-  let [oldEnd, end] = [0, 0];
+  let oldEnd = 0;
+  let end = 0;
   for (const { added, removed, count } of parts) {
     const last = edits.at(-1);
     const isAdjacent = last?.oldEnd === oldEnd && last.end === end;

@@ -85,7 +85,8 @@ async function resolveDependencies(
   failure: RegExp,
 ): Promise<PackageManagerResult | null> {
   const scratch = await realpath(await mkdtemp(join(tmpdir(), 'skein-maven-')));
-  const [copy, java] = [join(scratch, 'tree'), join(scratch, 'bin', 'java')];
+  const copy = join(scratch, 'tree');
+  const java = join(scratch, 'bin', 'java');
   try {
     await mkdir(dirname(java), { recursive: true });
     await writeFile(java, '#!/bin/sh\nexit 1\n', { mode: 0o755 });

@@ -96,7 +96,8 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
   // The project has no dependencies.
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => allDependencyNames(manifest).length === 0)) return {};
 
-  const [entries, known] = [declarationEntries(wanted, project), declarationEntries(userDeclared, project)];
+  const entries = declarationEntries(wanted, project);
+  const known = declarationEntries(userDeclared, project);
   // True if the checkout declares nothing that the user's tree lacks.
   const onlyRemoves = [...entries].every((entry) => known.has(entry));
   if (onlyRemoves && entries.size === known.size) return refreshStaleModules(request, project, wanted);

@@ -28,7 +28,8 @@ export async function parseRequirements(path: string, text: string): Promise<Map
         pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]);
     return pins;
   }
-  const [project, poetry] = [table(toml.project), table(table(toml.tool).poetry)];
+  const project = table(toml.project);
+  const poetry = table(table(toml.tool).poetry);
   const groups = { ...table(project['optional-dependencies']), ...table(toml['dependency-groups']) };
   return new Map([
     ...Object.entries(groups).map(([group, list]): [string, string[]] => [group, strings(list)]),

@@ -12,7 +12,9 @@ import { readFileOrObject } from '../../commands/verify-output.ts';
 const LIST_SCHEMA = 'skein.erasure-list.v1';
 
 export async function erasureListCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [cluster, fleet, file] = [unwrap(readClusterAddress(flags, surface)), flags.text('fleet'), flags.text('apply')];
+  const cluster = unwrap(readClusterAddress(flags, surface));
+  const fleet = flags.text('fleet');
+  const file = flags.text('apply');
   const home = unwrap(resolveHome(flags, surface, { create: cluster !== null }));
   if (flags.on('list')) {
     const document = { schema: LIST_SCHEMA, ...(await exportErasures(home, cluster ?? {}, fleet)) };

@@ -17,7 +17,8 @@ const FORMS = new Map([
 
 export async function flagsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action = 'list', name = '', argument = ''] = flags.words;
-  const [percent, reason] = [flags.number('percent') ?? 100, flags.text('reason') ?? ''];
+  const percent = flags.number('percent') ?? 100;
+  const reason = flags.text('reason') ?? '';
   const mistake = findUsageError(action, flags);
   if (mistake !== null) throw failure('usage', mistake, 'skein help flags');
   return withFleet('flags', flags, surface, async (connection, json) => {

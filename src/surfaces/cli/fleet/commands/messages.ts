@@ -14,10 +14,13 @@ import { clusterSettings } from '../../deployment.ts';
 import { readMessageFilter } from '../filter-flags.ts';
 
 export async function messagesCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [[q], filter, limit] = [flags.words, readMessageFilter(flags), flags.number('limit') ?? 50];
+  const [q] = flags.words;
+  const filter = readMessageFilter(flags);
+  const limit = flags.number('limit') ?? 50;
   if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
   const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);
-  const [{ items, next }, notes] = [page, page.notes.map(hideLogins)];
+  const { items, next } = page;
+  const notes = page.notes.map(hideLogins);
   const messages = Array.from(items, (one) => ({ ...one, at: iso(one.at) }));
   return {
     document: { schema: 'skein.messages.v1', messages, more: next !== null, notes },
@@ -31,7 +34,8 @@ export async function messagesCommand(flags: Parsed, surface: Surface): Promise<
 }
 
 async function search(flags: Parsed, surface: Surface, filter: MessageFilter, limit: number): Promise<MessagePage> {
-  const [fleet, cluster] = [flags.text('fleet'), clusterSettings(flags, surface)];
+  const fleet = flags.text('fleet');
+  const cluster = clusterSettings(flags, surface);
   const home = unwrap(resolveHome(flags, surface, { create: cluster.store !== undefined }));
   const deployments = new Deployments({ ...locationFromFlags(flags, surface), home, cluster, create: true });
   try {

@@ -14,7 +14,8 @@ import { sendOptions } from '../send-flags.ts';
 export async function sendCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [contractName, text = '{}'] = flags.words;
   const options = sendOptions(flags);
-  const [waits, streams] = [flags.on('wait'), flags.on('stream')];
+  const waits = flags.on('wait');
+  const streams = flags.on('stream');
   const data = unwrap(
     contractName === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text),
   );

@@ -22,18 +22,22 @@ const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
 const PROGRESS_SECONDS = 10;
 
 export async function soakCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
+  const minutes = flags.number('minutes') ?? 10;
+  const rate = flags.number('rate') ?? 10;
+  const kills = flags.number('kills') ?? 0;
   const { cwd } = surface;
   // Environment files are read here instead of in the child process, because they may name the user's real cluster, and that
   // setting has to be removed before the child starts. The empty `SKEIN_ENV_FILE` keeps the child from reading them again.
   unwrap(applyEnvFiles(flags.all('env-file'), cwd));
   const env = { ...surface.env, SKEIN_ENV_FILE: '' };
-  const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
+  const file = flags.words[0] ?? defaultFleetFile(cwd);
+  const input = flags.text('input');
   const home = mkdtempSync(join(tmpdir(), 'skein-soak-'));
   const stopping = new AbortController();
   const stopListening = surface.onSignal(() => stopping.abort());
   const printProgress = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
-  let [shownAt, keepsState] = [0, false];
+  let shownAt = 0;
+  let keepsState = false;
   try {
     const run = unwrap(
       await runSoak({

@@ -52,7 +52,9 @@ export class ModuleText {
       start += value.length;
     }
     for (let i = 0; i < this.#tokens.length; i++) {
-      const [before, value, after] = [this.#tokenText(i - 1), this.#tokenText(i), this.#tokenText(i + 1)];
+      const before = this.#tokenText(i - 1);
+      const value = this.#tokenText(i);
+      const after = this.#tokenText(i + 1);
       const isProperty = before === '.' || before === '?.' || (after === ':' && (before === '{' || before === ','));
       if (this.#tokens[i]!.type !== 'IdentifierName' || isProperty) continue;
       const last = value === 'import' || value === 'export' ? this.#readDeclaration(i, value) : null;

@@ -66,7 +66,8 @@ export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIM
   const sinceRestart = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
   const judged = sinceRestart.slice(Math.floor(sinceRestart.length / 3));
   if (judged.length < SAMPLES_MIN) return null;
-  const [seconds, inputs] = [judged.at(-1)!.seconds - judged[0]!.seconds, judged.at(-1)!.inputs - judged[0]!.inputs];
+  const seconds = judged.at(-1)!.seconds - judged[0]!.seconds;
+  const inputs = judged.at(-1)!.inputs - judged[0]!.inputs;
   if (seconds < minimum.seconds || inputs < minimum.inputs) return null;
   const quarterFloors = (value: (sample: Sample) => number): number[] =>
     [0, 1, 2, 3].map((quarter) =>

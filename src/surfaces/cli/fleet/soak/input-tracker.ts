@@ -91,7 +91,8 @@ export class InputTracker {
     if (message.is === 'committed') this.#recordCompletion(message.agent, message.id);
     if (message.is !== 'accepted' && message.is !== 'refused' && message.is !== 'ended') return null;
     const { input } = message;
-    const [open, originalId] = [this.#open.get(input), this.#repeats.get(input)];
+    const open = this.#open.get(input);
+    const originalId = this.#repeats.get(input);
     // This is the reply to a repeated input. A different message id means that the fleet accepted the input twice.
     if (message.is !== 'ended' && originalId !== undefined) {
       this.#repeats.delete(input);

@@ -196,10 +196,13 @@ class Soak {
     const tracker = this.#tracker;
     const began = performance.now();
     if (!tracker.isRepeating) for (const request of tracker.repeats()) this.#process.send(request);
-    for (let [open, lastProgressAt] = [tracker.open, began]; ; await sleep(SETTLE.pollMs)) {
+    for (let open = tracker.open, lastProgressAt = began; ; await sleep(SETTLE.pollMs)) {
       const { queued, running } = await this.#measure();
       const now = performance.now();
-      if (open !== tracker.open || running > 0) [open, lastProgressAt] = [tracker.open, now];
+      if (open !== tracker.open || running > 0) {
+        open = tracker.open;
+        lastProgressAt = now;
+      }
       const isDone = open + queued + running === 0 && !tracker.isRepeating;
       const limitMs = this.#options.signal?.aborted === true ? SETTLE.idleMs : SETTLE.maxMs;
       if (isDone || now - lastProgressAt > SETTLE.idleMs || now - began > limitMs) return;

@@ -102,7 +102,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
     case 'conflicts': {
-      const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
+      const type = flags.text('type');
+      const hours = flags.number('hours');
+      const before = flags.text('before');
       const filters = {
         ...(first === undefined
           ? {}
@@ -238,7 +240,9 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const projectRoot = findProjectRoot(surface.cwd);
-  const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
+  const agents = flags.number('agents') ?? 30_000;
+  const hosts = flags.number('hosts') ?? 2;
+  const port = flags.number('listen');
   // What the agents run: the path of the user's module, or a name such as `none`.
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(

@@ -16,7 +16,9 @@ import { clean, plural, table, wrap } from '../../../shared/terminal.ts';
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openFleet(surface.cwd));
   const { run, ids } = await tasksToDeliver(runs, flags, surface);
-  const [dryRun, expectedPlan, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
+  const dryRun = flags.on('dry-run');
+  const expectedPlan = flags.text('plan');
+  const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
   const {
     branch,
     how,

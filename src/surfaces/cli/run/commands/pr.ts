@@ -18,7 +18,9 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   const { view } = unwrap(await runs.read(run));
   if (view.run.landed === 0)
     throw failure('refused', `run ${run} has no ready changes to put in a pull request`, `skein runs open ${run}`);
-  const [isPrinting, remote, base] = [flags.on('print'), flags.text('remote'), flags.text('base')];
+  const isPrinting = flags.on('print');
+  const remote = flags.text('remote');
+  const base = flags.text('base');
   if (tasks.length > 0 && flags.on('each')) throw failure('usage', '--each takes no tasks', `skein pr ${run} --each`);
   const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
   const options = {

@@ -16,7 +16,8 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   const { costDayMax, failOnOpen } = unwrap(
     resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
   );
-  const [by = '', key] = [surface.env['SKEIN_ON_BEHALF_OF'], flags.text('id')];
+  const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
+  const key = flags.text('id');
   const attempt = flags.number('attempt');
   const options = {
     ...(attempt === null ? {} : { attempt }),

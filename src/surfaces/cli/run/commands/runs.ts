@@ -86,7 +86,8 @@ function formatRunCost(cost: RunCost): string {
 }
 
 async function prune(runs: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
-  const [keep, days] = [flags.number('keep') ?? KEEP_RUNS, flags.number('days') ?? KEEP_DAYS];
+  const keep = flags.number('keep') ?? KEEP_RUNS;
+  const days = flags.number('days') ?? KEEP_DAYS;
   const dryRun = flags.on('dry-run');
   const removed = await runs.prune({ keep, days, dryRun });
   const outcome = dryRun ? 'would be removed' : 'removed';

@@ -24,7 +24,9 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
       ask: askWhichTask(surface),
     }),
   );
-  const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
+  const file = flags.text('from');
+  const id = flags.text('id');
+  const wait = flags.on('wait');
   if (file !== null) {
     const reading = unwrap(parseReadingOptions(flags));
     const { tasks, skipped, notes } = unwrap(

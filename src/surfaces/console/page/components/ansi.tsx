@@ -28,7 +28,8 @@ export function Ansi({ text }: { readonly text: string }): View {
 /** The name of the nearest hue for an RGB colour such as `0, 187, 0`, or an empty string for a grey. */
 function nearestHue(color: string | null): string {
   const channels = (color ?? '0').split(',').map(Number);
-  const [least, most] = [Math.min(...channels), Math.max(...channels)];
+  const least = Math.min(...channels);
+  const most = Math.max(...channels);
   if (most - least < GREY_SPREAD) return '';
   return HUES[channels.reduce((bits, value, i) => bits + (2 * value > least + most ? 2 ** i : 0), 0)] ?? '';
 }

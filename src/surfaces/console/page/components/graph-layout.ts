@@ -70,7 +70,8 @@ function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
   for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size))
     columns.set(x, Math.max(width, columns.get(x) ?? 0));
   const routes = edges.map((edge, i): Route => {
-    const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
+    const from = centres.get(edge.from)!;
+    const to = centres.get(edge.to)!;
     if (from === to) return selfLoop(from, node);
     const { points, ...label } = graph.edge(dagreName(edge.from), dagreName(edge.to), `e${i}`) as Point & { points: Point[] };
     const direction = Math.sign(to.x - from.x);
@@ -108,9 +109,11 @@ function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>,
   });
   const centres = new Map(Array.from(cells, ([id, cell]) => [id, cellCentre(cell)]));
   const routes = edges.map((edge): Route => {
-    const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
+    const from = centres.get(edge.from)!;
+    const to = centres.get(edge.to)!;
     if (from === to) return selfLoop(from, node);
-    const [reach, y] = [Math.sign(to.x - from.x) * (node.width / 2 + gap.x), to.y + (node.height + gap.y) / 2];
+    const reach = Math.sign(to.x - from.x) * (node.width / 2 + gap.x);
+    const y = to.y + (node.height + gap.y) / 2;
     // Both nodes are in the same column, so the edge leaves and returns on their right side.
     if (reach === 0)
       return {
@@ -150,8 +153,11 @@ function connect(from: Point, between: readonly Point[], to: Point, { width, hei
 
 /** Routes an edge from a node to itself, over the top of the node. */
 function selfLoop({ x, y }: Point, { width, height }: Size): Route {
-  const [right, left, top] = [x + width / 2, x - width / 2, y - height / 2];
-  const [high, low] = [top - LOOP_PX / 2, top + 6];
+  const right = x + width / 2;
+  const left = x - width / 2;
+  const top = y - height / 2;
+  const high = top - LOOP_PX / 2;
+  const low = top + 6;
   const corners = [
     [right, low],
     [right + 8, low],

@@ -61,7 +61,8 @@ function draw(node: Node, source: readonly string[]): Content {
     const lines = source.slice(node.sourcepos[0][0] - 1, node.sourcepos[1][0]);
     if (TABLE_RULE.test(lines[1]?.trim() ?? '')) return drawTable(lines);
   }
-  const [children, text] = [drawChildren(node, source), escapeInvisible(node.literal ?? '')];
+  const children = drawChildren(node, source);
+  const text = escapeInvisible(node.literal ?? '');
   if (type === 'softbreak' || type === 'linebreak') return <br />;
   if (type === 'thematic_break') return <hr />;
   if (type === 'code') return <code>{text}</code>;

@@ -49,7 +49,8 @@ export function Table<T>(props: TableProps<T>): View {
     );
   if (rows.length === 0 && empty !== undefined) return <>{empty}</>;
   const page = Math.max(0, Math.min(requestedPage, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
-  const [from, to] = [page * ROWS_PER_PAGE, Math.min(rows.length, (page + 1) * ROWS_PER_PAGE)];
+  const from = page * ROWS_PER_PAGE;
+  const to = Math.min(rows.length, (page + 1) * ROWS_PER_PAGE);
   const pages = { previous: page > 0 ? () => setPage(page - 1) : null, next: to < rows.length ? () => setPage(page + 1) : null };
   return (
     <>

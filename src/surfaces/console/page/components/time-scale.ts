@@ -40,7 +40,8 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
   // Map the boundaries of the periods to positions. Periods alternate between normal ones, which keep their length, and gaps. The
   // gaps together get a third of the length of the rest, which is a quarter of the axis.
   const unshortenedMs = end - start - totalLength(gaps);
-  const [times, positions] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
+  const times = [start, ...gaps.flatMap(({ from, to }) => [from, to]), end];
+  const positions = [0];
   for (let i = 1; i < times.length; i++)
     positions.push(positions[i - 1]! + (i % 2 === 0 ? unshortenedMs / 3 / gaps.length : times[i]! - times[i - 1]!));
   const shares = positions.map((place) => place / (positions.at(-1) || 1));

@@ -39,7 +39,8 @@ export interface Lane {
 export function Timeline({ label, lanes }: { readonly label: string; readonly lanes: readonly Lane[] }): View {
   const [laneLimit, setShown] = useState(LANES_PER_STEP);
   const [folded, setFolded] = useState<readonly string[]>([]);
-  const [now, [, redraw]] = [Date.now(), useState(0)];
+  const now = Date.now();
+  const [, redraw] = useState(0);
   // While a bar has no end, the chart is redrawn every second.
   const hasRunningBar = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
   useEffect(() => {
@@ -64,7 +65,8 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   const laneKey = (lane: Lane): string => lane.href ?? lane.label;
   const renderLane = ([i, lane]: readonly [number, Lane]): View => {
     const { depth = 0, kind = '', bars } = lane;
-    const [key, name] = [laneKey(lane), `${kind} ${lane.label}`.trim()];
+    const key = laneKey(lane);
+    const name = `${kind} ${lane.label}`.trim();
     const timed = bars.filter(({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to));
     const toggle = (): void => setFolded(folded.includes(key) ? folded.filter((one) => one !== key) : [...folded, key]);
     return (

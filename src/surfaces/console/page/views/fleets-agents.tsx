@@ -30,7 +30,8 @@ import {
 import { useFleetSpending } from './spending-summary.tsx';
 
 /** The ids of the graph's nodes for the fleet's inputs and outputs. No agent can have these names. */
-const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
+const INPUTS = '#inputs';
+const OUTPUTS = '#outputs';
 
 /** Whether the agent's 95th percentile latency exceeds its latency objective, `sloMs`. */
 const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);

@@ -40,7 +40,8 @@ interface Field {
 export function AnswerForm({ question }: { readonly question: Question }): View {
   const { fleet, member, id, type, role, people } = question;
   const { isPending, problem, start } = useAction();
-  const [missingRole, me] = [useMissingRoleReason(role), useSession().person.name];
+  const missingRole = useMissingRoleReason(role);
+  const me = useSession().person.name;
   const refusal = people?.includes(me) === false ? `Only ${people.join(', ')} may answer. You are ${me}.` : missingRole;
   const send = (body: { value: unknown } | { decline: string }): Promise<unknown> =>
     post(`/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`, { fleet, member, id }, body);

@@ -22,7 +22,8 @@ export function Conversation({
   readonly fleet: string;
   readonly event: Pick<Span, 'id' | 'message' | 'status'>;
 }): View {
-  const [call, isRunning] = [{ fleet, id: event.message, event: event.id }, event.status === 'running'];
+  const call = { fleet, id: event.message, event: event.id };
+  const isRunning = event.status === 'running';
   const route = isRunning
     ? endpoint('/fleets/{fleet}/messages/{id}/conversation', call)
     : endpoint('/fleets/{fleet}/messages/{id}/prompt', call);

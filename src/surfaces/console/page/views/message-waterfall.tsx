@@ -22,7 +22,8 @@ export function mergeRuns(events: readonly Span[]): Span[] {
   return Array.from(
     Map.groupBy(events, ({ id, continues }) => continues ?? id),
     ([id, runs]) => {
-      const [first, last] = [runs[0]!, runs.at(-1)!];
+      const first = runs[0]!;
+      const last = runs.at(-1)!;
       if (runs.length === 1) return { ...first, id };
       const sum = (field: 'usd' | 'tokens'): number => runs.reduce((total, { cost }) => total + (cost?.[field] ?? 0), 0);
       const cost = runs.some((run) => run.cost) ? { usd: sum('usd'), tokens: sum('tokens') } : undefined;
@@ -101,7 +102,8 @@ function buildBars(span: Span): Bar[] {
   const { kind, at, status, queuedMs = 0, until, runs = [span] } = span;
   const spanEnd = (one: Span): number | null =>
     one.durationMs === null && (one.status === 'running' || one.status === 'waiting') ? null : one.at + (one.durationMs ?? 0);
-  const [to, tone] = [spanEnd(span), status === 'suspended' ? 'ok' : stateTone(status)];
+  const to = spanEnd(span);
+  const tone = status === 'suspended' ? 'ok' : stateTone(status);
   if (kind !== 'attempt' && kind !== 'step') return [{ from: at, to, tone: kind === 'approval' ? 'review' : tone, isWait: true }];
   const waitBar = (label: string, from: number, end: number | null): Bar => ({
     label,

@@ -98,7 +98,8 @@ function tokenizeHunks(hunks: Props['hunks'], highlight: Highlighter): Tokens {
  * other changed lines of a block, the removed ones come before the added ones.
  */
 function unify(rows: readonly Row[]): Row[] {
-  const [unified, added]: [Row[], Row[]] = [[], []];
+  const unified: Row[] = [];
+  const added: Row[] = [];
   for (const row of rows) {
     const isEdit = SIDES.some((side) => row[side]?.parts.some(({ differs }) => differs));
     if (row.same || isEdit) unified.push(...added.splice(0));
@@ -170,15 +171,20 @@ function drawRow(
 function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Content {
   const Mark = side === 'before' ? 'del' : 'ins';
   // The position in `tokens`: the current token, and how many of its characters have been rendered.
-  let [index, offset] = [0, 0];
+  let index = 0;
+  let offset = 0;
   return parts.map(({ text, differs }) => {
     const pieces: Content[] = [];
     for (let remaining = text.length; remaining > 0;) {
       const token = tokens[index]!;
       const piece = token.text.slice(offset, offset + remaining);
       pieces.push(token.kind === undefined ? markInvisible(piece) : <span class={token.kind}>{markInvisible(piece)}</span>);
-      [remaining, offset] = [remaining - piece.length, offset + piece.length];
-      if (offset === token.text.length) [index, offset] = [index + 1, 0];
+      remaining = remaining - piece.length;
+      offset = offset + piece.length;
+      if (offset === token.text.length) {
+        index = index + 1;
+        offset = 0;
+      }
     }
     return differs ? <Mark>{pieces}</Mark> : pieces;
   });

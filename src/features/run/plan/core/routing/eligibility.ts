@@ -38,7 +38,8 @@ export function taskAgents({ agents, evidence }: Pool): readonly work.AgentSpec[
 
 /** Returns all agents except those that are reserved for escalations or reproductions. */
 export function regularAgents(pool: Pool): readonly work.AgentSpec[] {
-  const [agents, senior] = [taskAgents(pool), pool.routing?.senior];
+  const agents = taskAgents(pool);
+  const senior = pool.routing?.senior;
   return senior?.reserved === true ? agents.filter(({ name }) => name !== senior.agent) : agents;
 }
 

@@ -132,7 +132,8 @@ export class Estimates {
 
   /** Forgets an agent's earlier verdicts and its score if its results in this run differ significantly from them. */
   #dropIfOutdated(agent: work.AgentSpec, agents: readonly work.AgentSpec[]): void {
-    const [earlier, experience] = [earlierExperience(agent), this.#experience.get(agent.name)!];
+    const earlier = earlierExperience(agent);
+    const experience = this.#experience.get(agent.name)!;
     const { recent } = experience;
     if (!ratesDiffer(earlier.all, recent)) return;
     // Forget them only if another agent has a similar or unknown price. Otherwise a false alarm would move work to a more

@@ -136,7 +136,8 @@ function composerJson(text: string): string[] {
 
 function pyproject(text: string): string[] {
   const manifest = parseToml(text);
-  const [project, tool] = [asTable(manifest.project), asTable(manifest.tool)];
+  const project = asTable(manifest.project);
+  const tool = asTable(manifest.tool);
   const poetry = asTable(tool.poetry);
   const listed = strings([
     project.dependencies,

@@ -19,7 +19,8 @@ const COMPARISONS_MAX = 2_000_000;
  */
 export function ignoreConcern(path: string, { before, after }: Versions, files: readonly string[]): string | null {
   if (before === null || after === null) return 'cannot be read';
-  const [old, next] = [parseIgnorePatterns(before), parseIgnorePatterns(after)];
+  const old = parseIgnorePatterns(before);
+  const next = parseIgnorePatterns(after);
   const added = [...next].filter((pattern) => !old.has(pattern));
   const removed = [...old].filter((pattern) => !next.has(pattern));
   const isNegated = (pattern: string): boolean => pattern.startsWith('!');

@@ -35,7 +35,8 @@ const JSON_SETTINGS: readonly string[] =
   'scripts wireit jest ava mocha tap c8 nyc tsd tstyche eslintConfig eslintIgnore prettier standard xo stylelint knip'.split(' ');
 
 function withJsonSettings(code: string, other: string): string {
-  const [ours, theirs] = [parseJsonObject(code), parseJsonObject(other)];
+  const ours = parseJsonObject(code);
+  const theirs = parseJsonObject(other);
   if (ours === null || theirs === null) return code;
   if (JSON_SETTINGS.every((key) => JSON.stringify(ours[key]) === JSON.stringify(theirs[key]))) return code;
   for (const key of JSON_SETTINGS) ours[key] = theirs[key];

@@ -38,15 +38,19 @@ export function mayCallNetwork(path: string, line: string): boolean {
 /** Returns one message for each call that the new versions of the files have and the old ones do not. */
 export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] {
   const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
-  let [old, added] = [calls('before'), calls('after')];
+  let old = calls('before');
+  let added = calls('after');
   // Pair new calls with old ones in two passes, and drop the pairs:
   // 1. A call was only moved if any of the files had the same line before.
   // 2. A call was only edited if the same file had a call with the same API and host before.
   for (const key of [
     ({ source, host }: Call): string => `${host} ${source.replaceAll(/\s+/g, '')}`,
     ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
-  ])
-    [old, added] = [without(old, added, key), without(added, old, key)];
+  ]) {
+    const unmatched = without(old, added, key);
+    added = without(added, old, key);
+    old = unmatched;
+  }
   const unread = [...files].filter(
     ([path, { after }]) => (after === null || after.length > SOURCE_CHARS_MAX) && detectLanguage(path, after ?? '') !== null,
   );
@@ -68,11 +72,14 @@ function callsIn(path: string, content: string): Call[] {
   const inTests = isTestFile(path) || isTestData(path);
   const calls: Call[] = [];
   // The number and the starting offset of the current line.
-  let [line, start] = [1, 0];
+  let line = 1;
+  let start = 0;
   for (const match of found) {
     const index = match.index + match[0].length - match[0].trimStart().length;
-    for (let end = text.indexOf('\n', start); end >= 0 && end < index; end = text.indexOf('\n', start))
-      [line, start] = [line + 1, end + 1];
+    for (let end = text.indexOf('\n', start); end >= 0 && end < index; end = text.indexOf('\n', start)) {
+      line = line + 1;
+      start = end + 1;
+    }
     if (calls.at(-1)?.line === line) continue;
     const [, inUrl, bare] = HOST.exec(text.slice(index, endOfCall(code, index, language))) ?? [];
     const host = (inUrl ?? bare ?? '').toLowerCase();

@@ -9,7 +9,8 @@
  * if their tests are the same.
  */
 export function withRustTests(code: string, other: string): string {
-  const [ours, theirs] = [parseOutline(code), parseOutline(other)];
+  const ours = parseOutline(code);
+  const theirs = parseOutline(other);
   const same = testsFingerprint(ours) === testsFingerprint(theirs);
   const examples = new Set(findDocExamples(code).map(({ text }) => text));
   // Append the documentation examples that only `other` has. An example compiles as its own crate, so it can document a dummy

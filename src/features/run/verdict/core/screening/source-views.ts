@@ -64,7 +64,8 @@ export function replaceLiterals(
   syntax: Syntax,
   replace: (token: string, isComment: boolean, offset: number) => string,
 ): string {
-  let [depth, end] = [0, 0];
+  let depth = 0;
+  let end = 0;
   return source.replace(TOKENS[syntax], (token, comment: string | undefined, offset: number) => {
     if (syntax !== 'python') return replace(token, comment !== undefined, offset);
     const code = source.slice(end, offset);

@@ -183,9 +183,11 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
   // `end` is the offset in `shape` just after the last literal that is compared with.
-  let [isPartial, end] = [false, 0];
+  let isPartial = false;
+  let end = 0;
   for (const { index } of shape.matchAll(/§/g)) {
-    const [before, after] = [shape.slice(0, index), shape.slice(index + 1)];
+    const before = shape.slice(0, index);
+    const after = shape.slice(index + 1);
     const isInside = INSIDE_BEFORE.test(before) || INSIDE_AFTER.test(after);
     if (!isInside && !EQUALS_BEFORE.test(before) && !EQUALS_AFTER.test(after)) continue;
     // Sizes, loops and type tests are ordinary comparisons.

@@ -40,7 +40,8 @@ export function splitLines(text: string | null): string[] {
 }
 
 export function findHunks(file: FileTexts, edits: readonly Edit[]): ChangedSource {
-  const [before, after] = [normalForm(file.path, file.before ?? ''), normalForm(file.path, file.after ?? '')];
+  const before = normalForm(file.path, file.before ?? '');
+  const after = normalForm(file.path, file.after ?? '');
   const isSame = (edit: Edit, view: keyof NormalForm): boolean =>
     joinNormalLines(before[view].slice(edit.oldStart, edit.oldEnd)) === joinNormalLines(after[view].slice(edit.start, edit.end));
   const whole = joinNormalLines(after.withoutImports);
@@ -67,7 +68,8 @@ export function findHunks(file: FileTexts, edits: readonly Edit[]): ChangedSourc
 export function revertEdits({ before, after }: FileTexts, edits: readonly Edit[]): string | null {
   if (edits.length === 0) return after;
   if (before === null || after === null) return before;
-  const [oldLines, lines] = [splitLines(before), splitLines(after)];
+  const oldLines = splitLines(before);
+  const lines = splitLines(after);
   let text = '';
   let at = 0;
   for (const edit of edits.toSorted((a, b) => a.start - b.start)) {
@@ -86,7 +88,8 @@ export function revertCode(file: FileTexts, edits: readonly Edit[]): string | nu
 
 /** Returns the words that only one version of the file has in its edited imports. */
 export function changedImportNames(file: ChangedSource): Set<string> {
-  const [oldLines, lines] = [splitLines(file.before), splitLines(file.after)];
+  const oldLines = splitLines(file.before);
+  const lines = splitLines(file.after);
   const words = (texts: readonly string[]): Set<string> => new Set(texts.join(' ').match(/[\w$]+/g));
   const removed = words(file.imports.flatMap((edit) => oldLines.slice(edit.oldStart, edit.oldEnd)));
   const added = words(file.imports.flatMap((edit) => lines.slice(edit.start, edit.end)));

@@ -138,7 +138,10 @@ function forcedConditions(code: string, syntax: Syntax): LineMutant[] {
   if (syntax !== 'python' && code[start] === '(') {
     const close = findOutsideBrackets(code, start + 1, '');
     // In Go and Rust, a parenthesis may enclose only the first part of the condition.
-    if (!/^\s*[-+*/%&|=!<>.]/.test(code.slice(close + 1))) [start, end] = [start + 1, close];
+    if (!/^\s*[-+*/%&|=!<>.]/.test(code.slice(close + 1))) {
+      start = start + 1;
+      end = close;
+    }
   }
   // A condition that declares a variable cannot be forced.
   if (end >= code.length || /;|:=|\blet\b/.test(code.slice(start, end))) return [];

@@ -33,7 +33,8 @@ export function trialResult(
   const isNamed = normal.tests !== null && now.tests !== null;
   // The check fails for another reason, such as a known failure or a coverage threshold.
   if (isNamed && loadFailures.length === 0 && passed.every(({ after }) => after !== null)) return 'survived';
-  const [before, after] = [testCounts(normal), testCounts(now)];
+  const before = testCounts(normal);
+  const after = testCounts(now);
   if (!isNamed && before !== null && after !== null && after.passed >= before.passed && after.failed <= before.failed)
     return 'survived';
   if (hasCompileError || loadFailures.length > 0) return 'unbuildable';
