@@ -2,7 +2,7 @@
  * The types and limits that all readers of task lists share. A reader produces drafts, which `finalize-drafts.ts` turns into tasks, and
  * diagnostics for the user.
  */
-import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
+import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // the limit of a RunSpec
 /** The most entries in a file. It includes finished tasks, which make up most of a tracker's export. */

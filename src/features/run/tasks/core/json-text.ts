@@ -100,8 +100,9 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
     const inner = open.at(-1);
     if (startsEntry && char !== ']') inner?.lines?.push(line);
     if (char === '"') {
-      keyEnd = i = stringEnd(text, i);
       keyStart = i;
+      i = stringEnd(text, i);
+      keyEnd = i;
     } else if (char === '}' || char === ']') open.pop();
     else if (char === '{' || char === '[') {
       let value = inner === undefined ? root : undefined;

@@ -14,7 +14,7 @@
  * The headings and prose above a task become its "context", which is added to its text. Anything that is not used is reported to
  * the user in a note.
  */
-import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
+import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
+import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 import { jsonError } from './json-text.ts';
 import { parseTasks } from './task-file.ts';
 

@@ -8,7 +8,7 @@
  *   - [x] a finished task is left out, and dependencies on it are fulfilled
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { type TaskReading, READINGS } from '../../../../core/protocol/task-readings.ts';
+import { type TaskReading, READINGS } from '../../../../core/protocol/runs/task-readings.ts';
 import { columnField, namesProblem } from './columns.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {

@@ -3,7 +3,7 @@
  * `diagnostics` collects the errors (`problem`) and the warnings (`note`), each with its line in the task list.
  */
 import { work } from '../../../../core/contracts/index.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../../../core/protocol/run-options.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../../../core/protocol/runs/run-options.ts';
 import { compileGlob } from '../../../../core/structures/index.ts';
 import { splitAtCommas, unquote } from './attributes.ts';
 import { checkFromTop, claimFromTop } from './directory.ts';
