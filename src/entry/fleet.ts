@@ -21,12 +21,18 @@ export type {
 } from '../features/fleet/topics/types.ts';
 export { connectFleet, type ConnectOptions } from '../features/fleet/client/connect-fleet.ts';
 export type { FleetClient } from '../features/fleet/client/connect.ts';
-export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/member-rules.ts';
-export { person, type PersonOptions } from '../features/fleet/mesh/person.ts';
+export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/definition/member-rules.ts';
+export { person, type PersonOptions } from '../features/fleet/mesh/gather/person.ts';
 export type { MemberToken, MemberTokenOptions, UserToken } from '../features/fleet/users/token-types.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from '../features/fleet/cluster/options.ts';
 export type { SecurityOptions } from '../features/fleet/cluster/security/options.ts';
-export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from '../features/flow/flag.ts';
+export {
+  defineFlag,
+  type FeatureFlag,
+  type FlagOptions,
+  type FlagValue,
+  type ReadFlagOptions,
+} from '../features/flow/definition/flag.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from '../features/fleet/flags/control.ts';
 export type { ForgetUserOptions } from '../features/memory/index.ts';
 export type { UserReport } from '../features/fleet/users/report-types.ts';
@@ -106,9 +112,9 @@ export type {
 } from '../features/flow/index.ts';
 export type { SendOptions, SpendReport } from '../features/flow/index.ts';
 export type { TraceContext } from '../core/ports/index.ts';
-export { aiUsage, type TokenPrice } from '../features/flow/usage.ts';
-export type { ApprovalRequest } from '../features/flow/approval-store.ts';
-export type { ModelUsage } from '../features/flow/usage.ts';
+export { aiUsage, type TokenPrice } from '../features/flow/definition/usage.ts';
+export type { ApprovalRequest } from '../features/flow/approvals/approval-store.ts';
+export type { ModelUsage } from '../features/flow/definition/usage.ts';
 
 // # Messages and streams
 export type * from './message-types.ts';

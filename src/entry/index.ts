@@ -66,7 +66,7 @@ export type { Actor, ActorInput, Context, Effects, Draft } from '../core/ports/i
 export type { Envelope } from '../core/protocol/index.ts';
 export type { StoredRecord, Activity, ActivityOutcome } from '../core/ports/index.ts';
 export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from '../core/ports/index.ts';
-export type { Retention } from '../runtime/embedded/store/retention.ts';
+export type { Retention } from '../runtime/embedded/store/pruning/retention.ts';
 
 // # Policy
 export { loadPolicy, policyFiles, activatePolicy, openGate, type LoadedPolicy } from '../platform/policy/policy.ts';

@@ -9,7 +9,7 @@ export type {
   MemberPayload,
   MemberResult,
 } from '../features/fleet/remote/types.ts';
-export type { AnswerContext, JoinedMesh } from '../features/fleet/mesh/join-types.ts';
+export type { AnswerContext, JoinedMesh } from '../features/fleet/mesh/members/join-types.ts';
 export type { ActionContext } from '../features/flow/index.ts';
 
 // # Keys

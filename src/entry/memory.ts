@@ -10,14 +10,14 @@ export {
   syncOverStream,
   /** The result of `syncOverStream`: the peer, the outcome for each scope and the bytes transferred. */
   type StreamSync,
-} from '../features/memory/stream-sync.ts';
+} from '../features/memory/sync/stream-sync.ts';
 export { sharing, type Sharing } from '../features/memory/open.ts';
 export type { MemoryOptions } from '../features/memory/options.ts';
 export {
   /** The public identity of a memory, which another memory needs in order to admit it. */
   type Card,
   readCard,
-} from '../features/memory/card.ts';
+} from '../features/memory/sync/card.ts';
 export { forgetMemory, rekeyMemory } from '../features/memory/open.ts';
 export type {
   Consistency,
@@ -51,7 +51,7 @@ export type {
 } from '../features/memory/index.ts';
 export type { Embeddings, EmbeddingsOptions, EmbeddingModel, EmbeddingStatus } from '../features/memory/index.ts';
 export type { LocalEmbeddings, Reranker } from '../features/memory/embedding-options.ts';
-export type { SyncHooks, SyncProgress } from '../features/memory/stream-sync.ts';
+export type { SyncHooks, SyncProgress } from '../features/memory/sync/stream-sync.ts';
 export type { SyncHealth, SyncMetrics } from '../features/memory/core/index.ts';
 export type { TransferFormat } from '../features/memory/transfer/formats.ts';
 

@@ -2,8 +2,8 @@
 
 // # Mesh
 export type { ActingOptions, ActionContext, ActionHandlers } from '../features/flow/index.ts';
-export { joinMesh } from '../features/fleet/mesh/join.ts';
-export type { AnswerContext, JoinedMesh, JoinMeshOptions } from '../features/fleet/mesh/join-types.ts';
+export { joinMesh } from '../features/fleet/mesh/members/join.ts';
+export type { AnswerContext, JoinedMesh, JoinMeshOptions } from '../features/fleet/mesh/members/join-types.ts';
 export type {
   ActCounts,
   ActOptions,
@@ -14,8 +14,13 @@ export type {
   MeshMember,
   RevokedKey,
 } from '../features/fleet/mesh/types.ts';
-export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from '../features/flow/mesh-types.ts';
-export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/member-rules.ts';
+export type {
+  CascadeOptions,
+  CascadePhase,
+  CascadeResult,
+  HandlerGatherOptions,
+} from '../features/flow/definition/mesh-types.ts';
+export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/definition/member-rules.ts';
 export type {
   AnswerGroup,
   MemberFailure,
@@ -29,7 +34,7 @@ export type {
   MeshTextOptions,
 } from '../features/fleet/mesh/verb-types.ts';
 export type { CurrentValueInfo, MemberConflict, MeshHealth, SectorHealthReport } from '../features/mesh/core/members/types.ts';
-export type { GatherMethod } from '../features/fleet/mesh/gather-method.ts';
+export type { GatherMethod } from '../features/fleet/mesh/gather/gather-method.ts';
 export type {
   Gather,
   GatherAmount,

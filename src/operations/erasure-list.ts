@@ -7,22 +7,22 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import { connectCluster, openDatabase } from '../features/fleet/cluster/client.ts';
-import { addPendingChats, createErasureLog, mergeRevocations, readLog } from '../features/fleet/cluster/erasure-log.ts';
+import { addPendingChats, createErasureLog, mergeRevocations, readLog } from '../features/fleet/cluster/users/erasure-log.ts';
 import {
   addPendingErasures,
   addPendingMemories,
   type FleetErasure,
   listErasures,
   readPendingMemories,
-} from '../features/fleet/cluster/erasure-table.ts';
+} from '../features/fleet/cluster/users/erasure-table.ts';
 import {
   collectErased,
   type ErasedMemories,
   erasedInReplicas,
   inspectDatabaseMemory,
-} from '../features/fleet/cluster/memory-inspection.ts';
+} from '../features/fleet/cluster/memory/memory-inspection.ts';
 import { recordPath, recordPaths } from '../features/fleet/cluster/node-record.ts';
-import { markErasuresApplied } from '../features/fleet/cluster/restore-notice.ts';
+import { markErasuresApplied } from '../features/fleet/cluster/users/restore-notice.ts';
 import { isLive, readRoster } from '../features/fleet/cluster/roster.ts';
 import { findStoredFleet, storedFleets } from '../features/fleet/cluster/settings.ts';
 import type { NodeInfo } from '../features/fleet/cluster/types.ts';

@@ -3,8 +3,8 @@
  * storage, so no fleet has to be running.
  */
 import { errorMessage } from '../core/kernel/index.ts';
-import { haltedState } from '../core/protocol/halt-levels.ts';
-import { withAncestors } from '../core/protocol/halt-order.ts';
+import { haltedState } from '../core/protocol/halts/halt-levels.ts';
+import { withAncestors } from '../core/protocol/halts/halt-order.ts';
 import type { ScaleDecision } from '../features/fleet/index.ts';
 import type { Deployment } from './deployment.ts';
 import { Deployments } from './deployments.ts';

@@ -5,7 +5,7 @@
  */
 import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
-import { completionLabel } from '../core/protocol/completion.ts';
+import { completionLabel } from '../core/protocol/runs/completion.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
 import { failure } from '../platform/problem.ts';
 import type { CodingRequest } from './coding/contract.ts';

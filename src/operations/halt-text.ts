@@ -1,5 +1,5 @@
 /** Text about halts that the CLI, the console and the other surfaces share. */
-import { HALT_MODES } from '../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../core/protocol/halts/halt-levels.ts';
 import { displayName } from '../platform/host-address.ts';
 import type { HaltRow } from '../platform/index.ts';
 

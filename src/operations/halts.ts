@@ -1,5 +1,5 @@
 /** Ordering, planning, listing and lifting halts. */
-import { HALT_SCOPES, isHaltScope } from '../core/protocol/halt-order.ts';
+import { HALT_SCOPES, isHaltScope } from '../core/protocol/halts/halt-order.ts';
 import { findFreezes } from '../platform/halt/orders.ts';
 import { hostId, storedName } from '../platform/host-address.ts';
 import type { HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';

@@ -1,5 +1,5 @@
 /** Works out what it takes to lift a halt, for halt plans and reports. */
-import { HALTS_ONLY, signerRoles } from '../core/protocol/halt-order.ts';
+import { HALTS_ONLY, signerRoles } from '../core/protocol/halts/halt-order.ts';
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { HaltPlan } from './types.ts';
 

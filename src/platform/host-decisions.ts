@@ -1,7 +1,7 @@
 /** Reads the decisions in a host's ledger page by page, whether or not the host is running. */
 import type { LedgerEntry } from '../core/ports/index.ts';
 import { decodeLedgerHeader } from '../core/protocol/ledger.ts';
-import { readEntryRange } from '../runtime/embedded/store/entries.ts';
+import { readEntryRange } from '../runtime/embedded/store/ledger/entries.ts';
 
 export interface RecordedDecision {
   /** Its index in the ledger. */

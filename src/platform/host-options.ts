@@ -7,7 +7,7 @@ import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules, S
 import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Actor, Store, Telemetry } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, type Refusal } from '../core/protocol/index.ts';
 import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
-import { retentionRule, type Retention } from '../runtime/embedded/store/retention.ts';
+import { retentionRule, type Retention } from '../runtime/embedded/store/pruning/retention.ts';
 import type { HostBackend } from './host-backend.ts';
 import type { HostCommands } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';

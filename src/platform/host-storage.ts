@@ -7,7 +7,7 @@ import { createStateDirectory, makePrivate } from '../runtime/embedded/state-dir
 import type { SegmentResolver } from '../runtime/embedded/index.ts';
 import { witnessPath } from '../runtime/embedded/places.ts';
 import { SqliteQuery } from '../runtime/embedded/query.ts';
-import { deadLetterEntries } from '../runtime/embedded/store/ledger-page.ts';
+import { deadLetterEntries } from '../runtime/embedded/store/ledger/ledger-page.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';

@@ -35,7 +35,7 @@ import { PolicyFiles } from '../runtime/embedded/policy/files.ts';
 import { committedAt } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
-import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';
+import { hostPruner, keepExpiring } from '../runtime/embedded/store/pruning/retention.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
 import { openHome, countSilentHosts } from './halt/halts.ts';

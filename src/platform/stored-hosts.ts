@@ -10,7 +10,7 @@ import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register
 import type { MetricSample } from '../runtime/embedded/metrics.ts';
 import { witnessPath } from '../runtime/embedded/places.ts';
 import { readStoreStatus } from '../runtime/embedded/store/reading.ts';
-import { readWitness } from '../runtime/embedded/store/witness.ts';
+import { readWitness } from '../runtime/embedded/store/ledger/witness.ts';
 import { hostId } from './host-address.ts';
 import { askHost } from './host-commands.ts';
 

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { StoreError } from '../core/ports/store.ts';
-import { WitnessFile } from '../runtime/embedded/store/witness.ts';
+import { WitnessFile } from '../runtime/embedded/store/ledger/witness.ts';
 
 /** Tells the witness at `path` that the ledger `name`, of a run or a memory, was deleted on purpose. */
 export function forgetLedger(path: string, name: string): void {

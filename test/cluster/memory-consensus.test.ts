@@ -3,7 +3,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialPrimary, questionKey, slotId } from '../../src/features/memory/core/consensus/group.ts';
-import { readGroup } from '../../src/features/memory/group-file.ts';
+import { readGroup } from '../../src/features/memory/consensus/group-file.ts';
 import { connectMemory, openMemory } from '../../src/entry/index.ts';
 import { openOperator } from '../../src/runtime/embedded/index.ts';
 import { scratchProject } from '../manual/examples.ts';

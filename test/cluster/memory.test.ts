@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { importMemory, startMemory } from '../../src/features/fleet/cluster/memory.ts';
+import { importMemory, startMemory } from '../../src/features/fleet/cluster/memory/memory.ts';
 import { userHash } from '../../src/core/protocol/index.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { filesHolding } from '../features/memory/erased-text.ts';

@@ -1,6 +1,6 @@
 import { chmodSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { MeshTables } from '../../src/features/fleet/cluster/mesh-tables.ts';
+import { MeshTables } from '../../src/features/fleet/cluster/mesh/mesh-tables.ts';
 import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { expireClaims } from '../../src/features/fleet/cluster/memory-claims.ts';
+import { expireClaims } from '../../src/features/fleet/cluster/memory/memory-claims.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';

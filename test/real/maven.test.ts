@@ -1,8 +1,8 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { detectChecks } from '../../src/features/run/checks/io/detect.ts';
-import { treeOnDisk } from '../../src/features/run/checks/io/redetect.ts';
+import { detectChecks } from '../../src/features/run/checks/io/detection/detect.ts';
+import { treeOnDisk } from '../../src/features/run/checks/io/detection/redetect.ts';
 import { runCheck } from '../../src/features/run/checks/io/run.ts';
 import { writeFiles, userWith } from '../features/run/checks/installing.ts';
 

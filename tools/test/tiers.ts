@@ -101,7 +101,7 @@ export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing,user-model}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/core/host/cold-records.test.ts',
-  'src/features/memory/core/{convergence,fact-periods}.test.ts',
+  'src/features/memory/core/{convergence,entries/fact-periods}.test.ts',
   'test/features/flow/{canary,explicit-identity,storm,storm-handlers}.test.ts',
   'test/features/memory/{consensus/simulation,model}.test.ts',
   'test/features/mesh/{members/simulation,sentences}.test.ts',

@@ -54,13 +54,13 @@ export {
 export {
   /** @deprecated Internal to the CLI. */
   importAgents as agentsIn,
-} from '../../features/flow/replay.ts';
+} from '../../features/flow/testing/replay.ts';
 export type {
   /** @deprecated Internal to the CLI. */
   CanaryDecisionEffect as EditionDecided,
   /** @deprecated Internal to the CLI. */
   FlowSnapshot as FlowReading,
-} from '../../features/flow/inspect.ts';
+} from '../../features/flow/inspection/inspect.ts';
 export type {
   /** @deprecated Use `FlowOutput`. */
   NumberedOutput as SaidOutside,
@@ -202,7 +202,7 @@ export {
   compareWithCheckpoint,
   /** @deprecated Internal to the CLI. */
   memoryCheckpoint,
-} from '../../features/memory/checkpoint.ts';
+} from '../../features/memory/sync/checkpoint.ts';
 export type {
   /** @deprecated Use `ShardOptions`. */
   ShardPlan,

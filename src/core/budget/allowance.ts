@@ -4,7 +4,7 @@
  * monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
 import { estimateFlag } from '../kernel/cost-estimate.ts';
-import { AGENT_FORMATS } from '../protocol/run-options.ts';
+import { AGENT_FORMATS } from '../protocol/runs/run-options.ts';
 import type { work } from '../contracts/index.ts';
 
 /**

@@ -3,7 +3,7 @@
  * instead of floats, because they are signed, hashed and compared.
  */
 import type { TSchema, TUnsafe } from 'typebox';
-import { Type } from '../protocol/schema.ts';
+import { Type } from '../protocol/schemas/schema.ts';
 
 export const closed = { additionalProperties: false } as const;
 

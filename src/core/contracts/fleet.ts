@@ -15,8 +15,8 @@
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
-import { builtInContract } from '../protocol/contract.ts';
-import { Type } from '../protocol/schema.ts';
+import { builtInContract } from '../protocol/schemas/contract.ts';
+import { Type } from '../protocol/schemas/schema.ts';
 import { closed, Count, Document, Key, Ratio, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 
 export const FLEET_ACTOR = 'fleet';

@@ -8,10 +8,10 @@ import type { Static } from 'typebox';
 import type { Id } from '../kernel/index.ts';
 import type { Diagnosis } from '../ports/index.ts';
 import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
-import { builtInContract } from '../protocol/contract.ts';
-import { IDENTITY_KEY_CHARS_MAX } from '../protocol/envelope.ts';
+import { builtInContract } from '../protocol/schemas/contract.ts';
+import { IDENTITY_KEY_CHARS_MAX } from '../protocol/transport/envelope.ts';
 import { REFUSALS } from '../protocol/refusal.ts';
-import { Type } from '../protocol/schema.ts';
+import { Type } from '../protocol/schemas/schema.ts';
 
 const closed = { additionalProperties: false } as const;
 const MessageId = Type.String({ pattern: '^[0-9a-f]{32}$' });

@@ -1,5 +1,5 @@
 /**
- * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/sync-session.ts` defines the
+ * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/sync/sync-session.ts` defines the
  * binary protocol that they carry.
  */
 import type { Static } from 'typebox';

@@ -8,8 +8,8 @@
  */
 import type { Static, TSchema } from 'typebox';
 import type { Contract } from '../protocol/index.ts';
-import { builtInContract } from '../protocol/contract.ts';
-import { Type } from '../protocol/schema.ts';
+import { builtInContract } from '../protocol/schemas/contract.ts';
+import { Type } from '../protocol/schemas/schema.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 

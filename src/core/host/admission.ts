@@ -7,7 +7,7 @@
  * A message is *gated* if its contract has `risk: 'gated'`, and then needs an approval from the policy gate. The gate may *trim*
  * a message, which means lowering its amounts to fit a limit.
  */
-import { HALT_MODES, type WorkPhase } from '../protocol/halt-levels.ts';
+import { HALT_MODES, type WorkPhase } from '../protocol/halts/halt-levels.ts';
 import { fleet } from '../contracts/index.ts';
 import { canonicalJson, type Millis } from '../kernel/index.ts';
 import { type Contract, type Envelope, projectMessage, type Refusal, withAncestors } from '../protocol/index.ts';

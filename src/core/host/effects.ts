@@ -9,7 +9,7 @@
  * A *fence* is a fencing token: an actor raises it to replace an activity under the same key. In a *reload*, the host rebuilds
  * its actors from the store after a failure, while this adapter and its running activities live on.
  */
-import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
+import { HALT_MODES, type HaltMode } from '../protocol/halts/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';

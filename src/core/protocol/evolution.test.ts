@@ -1,9 +1,9 @@
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { Compile } from 'typebox/schema';
 import { describe, expect, it } from 'vitest';
-import { Projector } from './contract-projection.ts';
+import { Projector } from './schemas/contract-projection.ts';
 import { type CompatibilityAnswer, type Bump, compareVersions, type Evolution } from './evolution.ts';
-import { bundle } from './json-schema.ts';
+import { bundle } from './schemas/json-schema.ts';
 
 type Says = 'yes' | 'no' | 'unsure';
 /** A condition; written by entries, because an object literal with `then` looks like something to await. */

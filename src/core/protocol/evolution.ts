@@ -12,13 +12,13 @@
  * *terms* are its delivery options.
  */
 import { sortedJson } from '../kernel/index.ts';
-import { type ContractTerms, normalizeSchema } from './contract.ts';
-import { isProjectable, openClosedObjects, Projector } from './contract-projection.ts';
+import { type ContractTerms, normalizeSchema } from './schemas/contract.ts';
+import { isProjectable, openClosedObjects, Projector } from './schemas/contract-projection.ts';
 import { Effort, type Part, Undecided } from './evolution/clauses.ts';
 import { Inclusion, type NotShown } from './evolution/inclusion.ts';
 import { FEW, MANY, Samples } from './evolution/samples.ts';
-import { bundle, type Bundle, isSchemaObject } from './json-schema.ts';
-import { type Checker, validatorLibrary } from './schema.ts';
+import { bundle, type Bundle, isSchemaObject } from './schemas/json-schema.ts';
+import { type Checker, validatorLibrary } from './schemas/schema.ts';
 
 /** One version of a contract. `terms` may be incomplete, and only the options that both versions give are compared. */
 export interface Version {

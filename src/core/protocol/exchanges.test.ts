@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { Type } from 'typebox';
 import type { Id } from '../kernel/index.ts';
-import { defineContract } from './contract.ts';
-import { type Envelope, makeEnvelope } from './envelope.ts';
-import { Exchange } from './exchange.ts';
-import { Routes } from './routes.ts';
-import { parseSubject, formatSubject } from './subject.ts';
+import { defineContract } from './schemas/contract.ts';
+import { type Envelope, makeEnvelope } from './transport/envelope.ts';
+import { Exchange } from './transport/exchange.ts';
+import { Routes } from './transport/routes.ts';
+import { parseSubject, formatSubject } from './transport/subject.ts';
 
 const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
 

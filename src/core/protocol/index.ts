@@ -2,8 +2,8 @@
  * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
  * handshakes, halt orders, and ledger entries.
  */
-export { completionLabel, completionText, labelText, requirementsLeftText } from './completion.ts';
-export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './evidence-options.ts';
+export { completionLabel, completionText, labelText, requirementsLeftText } from './runs/completion.ts';
+export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';
 export {
   FLAG_KINDS,
   type FlagKind,
@@ -16,7 +16,7 @@ export {
   type PresetName,
   ROUTING_STRATEGIES,
   type RoutingStrategy,
-} from './run-options.ts';
+} from './runs/run-options.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,
@@ -28,7 +28,7 @@ export {
   type Place,
   type Routing,
   type EnvelopeFields,
-} from './envelope.ts';
+} from './transport/envelope.ts';
 export {
   aContract,
   type Contract,
@@ -42,10 +42,10 @@ export {
   isContract,
   restoreContract,
   type ResultOf,
-} from './contract.ts';
-export type { StandardSchema } from './standard-schema.ts';
+} from './schemas/contract.ts';
+export type { StandardSchema } from './schemas/standard-schema.ts';
 export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
-export { isViolation, jsonSchemaValidator, type Validator } from './validator.ts';
+export { isViolation, jsonSchemaValidator, type Validator } from './schemas/validator.ts';
 export {
   encodeLedgerHeader,
   LEDGER_BODY_BYTES_MAX,
@@ -68,7 +68,7 @@ export {
   ledgerNodes,
   type LedgerProofData,
 } from './ledger.ts';
-export type { Crypto, KeyPair } from './crypto.ts';
+export type { Crypto, KeyPair } from './identity/crypto.ts';
 export {
   FRAME_BYTES_MAX,
   FRAME_MESSAGES_FLUSH,
@@ -77,17 +77,34 @@ export {
   utf8Length,
   fitsStringLimit,
 } from './limits.ts';
-export { WireTable } from './wire-table.ts';
-export { findEncodingProblem } from './envelope-wire.ts';
-export { encodeFrame, FRAME_HEADER_BYTES, FrameBuilder, type FrameHeader, openFrame, type Seal, type Unseal } from './frame.ts';
-export { readCloudEvent, writeCloudEvent } from './cloud-event.ts';
-export { CERTIFICATE_LIFE_MAX, issueCertificate } from './certificate.ts';
-export { Handshake, HANDSHAKE_LIFE, type HandshakeSelf } from './handshake.ts';
-export { KEY_ANNOUNCED, KEY_LIFE_MAX, KEY_OVERLAP, KEY_ROTATION, KeyRing, SKEW, TTL_MAX, type KeyRow } from './key-ring.ts';
-export { KeyChain, type SigningContext, verifyInContext, SeedSigner, type Signer } from './keys.ts';
-export { admitMember, revokeKey, succeedKey } from './membership.ts';
-export { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
-export { PeerSession } from './session.ts';
+export { WireTable } from './transport/wire-table.ts';
+export { findEncodingProblem } from './transport/envelope-wire.ts';
+export {
+  encodeFrame,
+  FRAME_HEADER_BYTES,
+  FrameBuilder,
+  type FrameHeader,
+  openFrame,
+  type Seal,
+  type Unseal,
+} from './transport/frame.ts';
+export { readCloudEvent, writeCloudEvent } from './transport/cloud-event.ts';
+export { CERTIFICATE_LIFE_MAX, issueCertificate } from './identity/certificate.ts';
+export { Handshake, HANDSHAKE_LIFE, type HandshakeSelf } from './transport/handshake.ts';
+export {
+  KEY_ANNOUNCED,
+  KEY_LIFE_MAX,
+  KEY_OVERLAP,
+  KEY_ROTATION,
+  KeyRing,
+  SKEW,
+  TTL_MAX,
+  type KeyRow,
+} from './identity/key-ring.ts';
+export { KeyChain, type SigningContext, verifyInContext, SeedSigner, type Signer } from './identity/keys.ts';
+export { admitMember, revokeKey, succeedKey } from './identity/membership.ts';
+export { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './transport/frame-authentication.ts';
+export { PeerSession } from './transport/session.ts';
 export {
   assertJoinable,
   type ConsumerNotice,
@@ -96,10 +113,10 @@ export {
   hasMembers,
   PRESSURED_ABOVE,
   type Receive,
-} from './exchange.ts';
-export { parseSubject, isToken, formatSubject } from './subject.ts';
-export { Routes } from './routes.ts';
-export { HostKeys, type Rotation } from './host-keys.ts';
+} from './transport/exchange.ts';
+export { parseSubject, isToken, formatSubject } from './transport/subject.ts';
+export { Routes } from './transport/routes.ts';
+export { HostKeys, type Rotation } from './identity/host-keys.ts';
 export {
   CLOCK_BOUND_MAX,
   LEASE_LIFE,
@@ -107,9 +124,9 @@ export {
   LeaseKeeper,
   type LeaseAnnouncement,
   type PermissionLease,
-} from './lease-keeper.ts';
-export { ContractRegistry } from './contract-registry.ts';
-export { projectMessage } from './contract-projection.ts';
+} from './halts/lease-keeper.ts';
+export { ContractRegistry } from './schemas/contract-registry.ts';
+export { projectMessage } from './schemas/contract-projection.ts';
 export {
   type CompatibilityAnswer,
   type Bump,
@@ -118,7 +135,7 @@ export {
   type Compatibility,
   sampleDocuments,
 } from './evolution.ts';
-export { type AsyncApi, buildAsyncApi } from './asyncapi.ts';
+export { type AsyncApi, buildAsyncApi } from './schemas/asyncapi.ts';
 export {
   type Checkpoint,
   checkpointText,
@@ -134,7 +151,7 @@ export {
   signNote,
   splitNotes,
 } from './checkpoint.ts';
-export { validatorLibrary, provideValidatorLibrary, Type } from './schema.ts';
+export { validatorLibrary, provideValidatorLibrary, Type } from './schemas/schema.ts';
 export { type Continuation, fleetRoot, judgeCheckpoint } from './witness.ts';
 export {
   isSetupRecord,
@@ -144,8 +161,8 @@ export {
   RECORD_BYTES_MAX,
   refusalRecord,
   parseRefusalRecord,
-} from './connection-setup.ts';
-export { SenderAuthenticator } from './sender-authentication.ts';
+} from './transport/connection-setup.ts';
+export { SenderAuthenticator } from './identity/sender-authentication.ts';
 export {
   authorityProblem,
   HALT_SCOPES,
@@ -164,13 +181,13 @@ export {
   withAncestors,
   ANY_KEY,
   signerRoles,
-} from './halt-order.ts';
-export { type HaltInForce, HaltLog } from './halt-log.ts';
-export { type KeyFact, KeyHistory } from './key-history.ts';
+} from './halts/halt-order.ts';
+export { type HaltInForce, HaltLog } from './halts/halt-log.ts';
+export { type KeyFact, KeyHistory } from './identity/key-history.ts';
 export { metricHeader } from './metric-help.ts';
-export { type TaskReading, READINGS } from './task-readings.ts';
-export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
-export { described } from './described.ts';
+export { type TaskReading, READINGS } from './runs/task-readings.ts';
+export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halts/halt-levels.ts';
+export { described } from './schemas/described.ts';
 export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, isLinkScope, USER_SCOPE_PREFIX } from './user-key.ts';
-export { schemaFieldNames } from './json-schema.ts';
-export { isQuestion, messageTail } from './questions.ts';
+export { schemaFieldNames } from './schemas/json-schema.ts';
+export { isQuestion, messageTail } from './runs/questions.ts';

@@ -1,6 +1,6 @@
 /** The stored form of a large payload: its small fields, and one reserved field that names the blob with the rest. */
 import { copyJson, getField } from '../kernel/index.ts';
-import type { Contract } from './contract.ts';
+import type { Contract } from './schemas/contract.ts';
 
 export const BLOB_FIELD = '$skein.blob.v1';
 

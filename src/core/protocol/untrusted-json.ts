@@ -5,7 +5,7 @@
  */
 import { fromUtf8, type Json } from '../kernel/index.ts';
 import { DEPTH_MAX, FRAME_BYTES_MAX, KEYS_MAX, STRING_BYTES_MAX } from './limits.ts';
-import type { Result } from './wire-table.ts';
+import type { Result } from './transport/wire-table.ts';
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;

@@ -18,7 +18,7 @@ import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
-import { withWork } from '../flow/work-ids.ts';
+import { withWork } from '../flow/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,

@@ -7,8 +7,8 @@ import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kern
 import { StoreError } from '../../core/ports/store.ts';
 import type { MessageStream, StreamOptions } from '../flow/index.ts';
 import type { Receipt } from '../flow/flow.ts';
-import { calledId } from '../flow/send-options.ts';
-import { userView } from '../flow/user-view.ts';
+import { calledId } from '../flow/client/send-options.ts';
+import { userView } from '../flow/client/user-view.ts';
 import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 

@@ -45,9 +45,9 @@ export type {
   MeshTextMethods,
 } from './mesh/verb-types.ts';
 export { selectorNames } from './mesh/cascade.ts';
-export { joinMesh } from './mesh/join.ts';
-export { LINE_BYTES_MAX } from './mesh/lines.ts';
-export { findMemberSocket, listMemberFleets } from './mesh/socket.ts';
+export { joinMesh } from './mesh/members/join.ts';
+export { LINE_BYTES_MAX } from './mesh/members/lines.ts';
+export { findMemberSocket, listMemberFleets } from './mesh/members/socket.ts';
 export { fleetOfMemberToken } from './users/tokens.ts';
 export { isTokenId } from './keys/token-ids.ts';
 export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';
@@ -59,23 +59,23 @@ export {
   type FleetErasure,
   listErasures,
   readPendingMemories,
-} from './cluster/erasure-table.ts';
+} from './cluster/users/erasure-table.ts';
 export {
   collectErased,
   type ErasedMemories,
   erasedInReplicas,
   inspectDatabaseMemory,
   inspectReplicas,
-} from './cluster/memory-inspection.ts';
-export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/erasure-log.ts';
-export { markErasuresApplied, refuseUnerasedData } from './cluster/restore-notice.ts';
+} from './cluster/memory/memory-inspection.ts';
+export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/users/erasure-log.ts';
+export { markErasuresApplied, refuseUnerasedData } from './cluster/users/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
 export type { NodeAmended, UserRecords } from './users/memories.ts';
 export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
-export { gatherThrough } from './mesh/gather-client.ts';
-export type { PeopleListener } from './mesh/gather-method.ts';
-export type { Assignment } from './mesh/delegations.ts';
+export { gatherThrough } from './mesh/gather/gather-client.ts';
+export type { PeopleListener } from './mesh/gather/gather-method.ts';
+export type { Assignment } from './mesh/gather/delegations.ts';
 export { isFinal } from './inspect/rows.ts';
 export { findMessages, matchLetters } from './search/messages.ts';
 export type { MessageFilter } from './search/filter.ts';

@@ -11,8 +11,8 @@ import {
   type OpenDifference,
   type OpenMessagesChecked,
   type OpenMessageStore,
-} from '../flow/open-messages.ts';
-import { type FlowReplayed, type ReplayFlowOptions, replayWith } from '../flow/replay.ts';
+} from '../flow/inspection/open-messages.ts';
+import { type FlowReplayed, type ReplayFlowOptions, replayWith } from '../flow/testing/replay.ts';
 import { undeclaredFlagMethod } from './flags/read.ts';
 import { FleetMemory, WITHOUT_MODELS } from './memory/fleet-memory.ts';
 import { meshMethods } from './mesh/handler-methods.ts';

@@ -2,11 +2,11 @@
 import type { Alert } from '../../core/governance/index.ts';
 import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import type { Retention } from '../../runtime/embedded/store/retention.ts';
+import type { Retention } from '../../runtime/embedded/store/pruning/retention.ts';
 import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
-import type { FlowInternals } from '../flow/description.ts';
+import type { FlowInternals } from '../flow/definition/description.ts';
 import type { FlowEvent, FlowStatus, Layout } from '../flow/core/index.ts';
-import type { ReplayFlowOptions } from '../flow/replay.ts';
+import type { ReplayFlowOptions } from '../flow/testing/replay.ts';
 import type { Embeddings, Memory, MemoryOptions } from '../memory/index.ts';
 import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
 import type { FlagControl } from './flags/control.ts';

@@ -6,13 +6,13 @@
 import type { host as own } from '../../core/contracts/index.ts';
 import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../core/protocol/index.ts';
-import type { Agent } from './agent.ts';
-import type { ApprovalRequest } from './approval-setup.ts';
+import type { Agent } from './definition/agent.ts';
+import type { ApprovalRequest } from './approvals/approval-setup.ts';
 import type { Budget, FlowMessage, FlowStatus, NumberedOutput } from './core/index.ts';
-import type { MessageId } from './message-id.ts';
-import type { MessageMethods } from './message-methods.ts';
-import type { SendOptions } from './send-options.ts';
-import type { Accepted } from './type-checks.ts';
+import type { MessageId } from './client/message-id.ts';
+import type { MessageMethods } from './client/message-methods.ts';
+import type { SendOptions } from './client/send-options.ts';
+import type { Accepted } from './definition/type-checks.ts';
 
 export type { MessageId };
 

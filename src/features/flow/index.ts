@@ -11,9 +11,9 @@ export {
   NonRetryableError,
   type HostInternals,
 } from './open.ts';
-export { type Handler, anAgent } from './agent.ts';
-export type { FlowServices, RunIo } from './run-services.ts';
-export { anAction, Ask, Broadcast, Delegate, someLabels } from './member-rules.ts';
+export { type Handler, anAgent } from './definition/agent.ts';
+export type { FlowServices, RunIo } from './execution/run-services.ts';
+export { anAction, Ask, Broadcast, Delegate, someLabels } from './definition/member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,
@@ -28,9 +28,9 @@ export type {
   SpendReport,
   Step,
   StepOptions,
-} from './context.ts';
-export type { Backoff } from './retry-options.ts';
-export { decodeValue, encodeValue, readableValue } from './values.ts';
+} from './definition/context.ts';
+export type { Backoff } from './definition/retry-options.ts';
+export { decodeValue, encodeValue, readableValue } from './storage/values.ts';
 export type {
   AgentStatus,
   BreakerOptions,
@@ -45,7 +45,7 @@ export type {
   RateLimit,
   Spend,
 } from './core/index.ts';
-export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './payloads.ts';
+export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './storage/payloads.ts';
 export { CALLBACK_PREFIX, CHAT_USER_PERSON, isSystemAgent, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,
@@ -54,7 +54,7 @@ export {
   type FlowInternals,
   DEFINITION_RULES,
   guarded,
-} from './description.ts';
+} from './definition/description.ts';
 export {
   aFlag,
   aFlagName,
@@ -64,7 +64,7 @@ export {
   type FeatureFlag,
   type FlagValue,
   type ReadFlagOptions,
-} from './flag.ts';
+} from './definition/flag.ts';
 export { asFinal, asStorageFailure, isFinal, takeDetail, withDetail } from './failures.ts';
 export type {
   Drained,
@@ -79,8 +79,15 @@ export type {
 } from './flow.ts';
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
-export { fuzzAgent, type Fuzzed } from './fuzz.ts';
-export { exportedAgents, importAgents, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export { fuzzAgent, type Fuzzed } from './testing/fuzz.ts';
+export {
+  exportedAgents,
+  importAgents,
+  type FlowReplayed,
+  replayFlow,
+  replayWith,
+  type ReplayFlowOptions,
+} from './testing/replay.ts';
 export {
   checkOpenMessages,
   type OpenDifference,
@@ -88,11 +95,11 @@ export {
   type OpenMessageStore,
   readSteps,
   type RecordReader,
-} from './open-messages.ts';
-export { decideEdition, type CanaryDecisionEffect, type FlowSnapshot, readFlows, FLOW_REALM } from './inspect.ts';
-export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './payloads.ts';
-export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
-export { loginName, readApprovers, signDecision, approvingSigners } from './approval-signature.ts';
+} from './inspection/open-messages.ts';
+export { decideEdition, type CanaryDecisionEffect, type FlowSnapshot, readFlows, FLOW_REALM } from './inspection/inspect.ts';
+export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './storage/payloads.ts';
+export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approvals/approval-setup.ts';
+export { loginName, readApprovers, signDecision, approvingSigners } from './approvals/approval-signature.ts';
 export {
   type ApprovalRequest,
   pendingApprovals,
@@ -105,7 +112,7 @@ export {
   readApprovals,
   type Signers,
   openSigners,
-} from './approval-store.ts';
+} from './approvals/approval-store.ts';
 export {
   type ClusterServices,
   type FlowClient,
@@ -115,14 +122,14 @@ export {
   anId,
   requireInputContract,
   idempotencyKeyForName,
-} from './client.ts';
-export { ambiguousId, findByChosenId, findRecipient, hasExpired, type IdLookup, signalSender } from './chosen-ids.ts';
-export { idStem } from './reused-ids.ts';
-export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
-export { type WaitingSend, WaitingSends } from './admission.ts';
-export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
-export type { Input } from './input.ts';
-export { beforeReturn, hasMarker } from './run-hooks.ts';
+} from './client/client.ts';
+export { ambiguousId, findByChosenId, findRecipient, hasExpired, type IdLookup, signalSender } from './client/chosen-ids.ts';
+export { idStem } from './client/reused-ids.ts';
+export { notUpgraded, requireUser, userOfInput } from './client/user-addresses.ts';
+export { type WaitingSend, WaitingSends } from './client/admission.ts';
+export { findOwnMessage, requireOwnMessage, userView } from './client/user-view.ts';
+export type { Input } from './client/input.ts';
+export { beforeReturn, hasMarker } from './execution/run-hooks.ts';
 export {
   authorizationName,
   contextItems,
@@ -132,15 +139,15 @@ export {
   executions,
   operationsAhead,
   type adapters,
-} from './run-log.ts';
+} from './execution/run-log.ts';
 export { currentBranch } from './inference.ts';
-export { findRethrown } from './caught-failures.ts';
+export { findRethrown } from './execution/caught-failures.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
-export { type FlowHalt, readFlowHalt } from './halt-state.ts';
+export { type FlowHalt, readFlowHalt } from './inspection/halt-state.ts';
 export { keepAwaited } from './inference.ts';
-export { type AddressedContract, aName } from './operations.ts';
-export { aTimeout, newId, resultWithin } from './real-time.ts';
-export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
+export { type AddressedContract, aName } from './operations/operations.ts';
+export { aTimeout, newId, resultWithin } from './client/real-time.ts';
+export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './definition/actions.ts';
 export {
   acceptSendOptions,
   aMessageId,
@@ -153,11 +160,11 @@ export {
   warnOfConflict,
   type pickDeliveryOptions,
   type DELIVERY_NAMES,
-} from './send-options.ts';
-export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
-export { readState } from './state-text.ts';
-export { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
-export type { AttributeChanges } from './attributes.ts';
+} from './client/send-options.ts';
+export { type Meter, metered, meters, type NodeUpkeep } from './operations/meter.ts';
+export { readState } from './storage/state-text.ts';
+export { CALLBACK_STEP, parseCallbackToken } from './client/callbacks.ts';
+export type { AttributeChanges } from './client/attributes.ts';
 export {
   type AccessRequest,
   type SingleRequest,
@@ -167,7 +174,7 @@ export {
   StopToken,
   type StreamCursor,
   type StreamPage,
-} from './message-access.ts';
+} from './client/message-access.ts';
 export {
   type DecideOptions,
   type DescribesForUser,
@@ -177,7 +184,7 @@ export {
   type MessageMethods,
   messageMethods,
   withMessageId,
-} from './message-methods.ts';
+} from './client/message-methods.ts';
 export {
   type ChunkEvent,
   type DiscardEvent,
@@ -186,13 +193,13 @@ export {
   messageStream,
   type StreamEvent,
   type StreamOptions,
-} from './stream-events.ts';
-export { openStream } from './stream-reader.ts';
-export { openSigner, type Operator } from './signer.ts';
+} from './streams/stream-events.ts';
+export { openStream } from './streams/stream-reader.ts';
+export { openSigner, type Operator } from './approvals/signer.ts';
 export type { SpendDetails, SpendingRecord } from './core/index.ts';
-export type { lettersByAgent } from './inspect.ts';
-export type { withBasis } from './usage.ts';
-export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
+export type { lettersByAgent } from './inspection/inspect.ts';
+export type { withBasis } from './definition/usage.ts';
+export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './definition/usage.ts';
 export {
   answerHash,
   memoryLine,
@@ -204,10 +211,10 @@ export {
   messageRole,
   type RecalledMemories,
   formatDay,
-} from './model-messages.ts';
-export { userMemoryHooks } from './user-memory-hooks.ts';
-export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
-export { Withdrawal } from './publisher.ts';
+} from './streams/model-messages.ts';
+export { userMemoryHooks } from './operations/user-memory-hooks.ts';
+export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
+export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,
   ActOptions,
@@ -218,10 +225,10 @@ export type {
   HandlerGatherOptions,
   MemberOutcome,
   MemberSelector,
-} from './mesh-types.ts';
+} from './definition/mesh-types.ts';
 export { capturedValues, isInspectorAvailable } from './inference.ts';
-export type { StartedOperation } from './execution-types.ts';
-export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
+export type { StartedOperation } from './execution/execution-types.ts';
+export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './execution/replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
 export type { FlowStatus } from './core/index.ts';
 export {
@@ -234,8 +241,8 @@ export {
   type ThreadDeletion,
   type ThreadEntry,
   type ThreadMessage,
-} from './thread-queries.ts';
+} from './storage/thread-queries.ts';
 export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
-export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './work-ids.ts';
-export type { skipStored, startAnywhere } from './execution-skips.ts';
-export type { Execution } from './execution.ts';
+export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './execution/work-ids.ts';
+export type { skipStored, startAnywhere } from './execution/execution-skips.ts';
+export type { Execution } from './execution/execution.ts';

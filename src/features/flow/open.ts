@@ -15,19 +15,19 @@ import { callAt } from '../../runtime/embedded/clock.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { Metrics } from '../../runtime/embedded/metrics.ts';
-import { retentionRule } from '../../runtime/embedded/store/retention.ts';
-import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
-import type { FlowClient } from './client.ts';
+import { retentionRule } from '../../runtime/embedded/store/pruning/retention.ts';
+import { type ApprovalOptions, setUpApprovals } from './approvals/approval-setup.ts';
+import type { FlowClient } from './client/client.ts';
 import { FLOW_ACTOR, WHOLE } from './core/index.ts';
-import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './description.ts';
+import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
-import { FLOW_REALM } from './inspect.ts';
-import type { MessageAccess } from './message-access.ts';
-import { messageMethods } from './message-methods.ts';
-import { aTimeout, newId, resultWithin } from './real-time.ts';
-import type { OnBehalf, SendOptions } from './send-options.ts';
-import { userView } from './user-view.ts';
-import { openSigner } from './signer.ts';
+import { FLOW_REALM } from './inspection/inspect.ts';
+import type { MessageAccess } from './client/message-access.ts';
+import { messageMethods } from './client/message-methods.ts';
+import { aTimeout, newId, resultWithin } from './client/real-time.ts';
+import type { OnBehalf, SendOptions } from './client/send-options.ts';
+import { userView } from './client/user-view.ts';
+import { openSigner } from './approvals/signer.ts';
 
 export {
   type Agent,
@@ -40,7 +40,7 @@ export {
   type NextHandler,
   NonRetryableError,
   type Turn,
-} from './agent.ts';
+} from './definition/agent.ts';
 export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 
 export const DRAIN_MS = 30_000;

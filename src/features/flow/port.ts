@@ -4,7 +4,7 @@ import type { RecordQuery, StoredRecord } from '../../core/ports/index.ts';
 import type { Contract, EnvelopeFields } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { FLOW_ACTOR, type Report } from './core/index.ts';
-import type { TraceSource } from './tracing.ts';
+import type { TraceSource } from './inspection/tracing.ts';
 
 const PAGE = 1_000;
 

@@ -5,7 +5,7 @@
 import { errorMessage, type Json, PayloadTooLargeError, setField } from '../../core/kernel/index.ts';
 import { takeDetail, withDetail } from '../flow/failures.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { decodeValue, encodeValue } from '../flow/values.ts';
+import { decodeValue, encodeValue } from '../flow/storage/values.ts';
 import { type ContextChanges, isReference } from './context-changes.ts';
 
 const DETAIL_CHARS_MAX = 100_000; // an error is stored inside one journal record

@@ -6,12 +6,12 @@
  * else as chunks of the AI SDK's UI message protocol.
  */
 import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '../../core/kernel/index.ts';
-import type { ApprovalRequest } from '../flow/approval-store.ts';
-import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
+import type { ApprovalRequest } from '../flow/approvals/approval-store.ts';
+import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/run-log.ts';
-import { failRunningStep, noteStepInput, runningStep } from '../flow/step-runner.ts';
-import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
+import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
+import { failRunningStep, noteStepInput, runningStep } from '../flow/operations/step-runner.ts';
+import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/definition/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';

@@ -7,10 +7,10 @@ import type { AgentContext } from '../flow/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
 import { currentBranch } from '../flow/inference.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
-import { skipStored, startAnywhere } from '../flow/execution-skips.ts';
-import type { Execution } from '../flow/execution.ts';
-import { contextItems, operationsAhead } from '../flow/run-log.ts';
-import { encodeValue } from '../flow/values.ts';
+import { skipStored, startAnywhere } from '../flow/execution/execution-skips.ts';
+import type { Execution } from '../flow/execution/execution.ts';
+import { contextItems, operationsAhead } from '../flow/execution/run-log.ts';
+import { encodeValue } from '../flow/storage/values.ts';
 import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
 import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
 
@@ -24,14 +24,14 @@ const occurrences = new WeakMap<object, Map<string, number>>();
 export class InlineCall {
   /** Set if the call has ended in an earlier run without a stored result. The stream has its real output. */
   isResultLost = false;
-  readonly #ctx: Pick<AgentContext, 'step' | 'patched'>;
+  readonly #ctx: Pick<AgentContext, 'step' | 'patched' | 'message'>;
   readonly #execution: Execution;
   readonly #call: ToolCall;
   readonly #scope: string;
   /** The names of the step that ends the call. */
   readonly #endings: Readonly<Record<'result' | 'stopped', string>>;
 
-  constructor(ctx: Pick<AgentContext, 'step' | 'patched'>, execution: Execution, call: ToolCall) {
+  constructor(ctx: Pick<AgentContext, 'step' | 'patched' | 'message'>, execution: Execution, call: ToolCall) {
     this.#ctx = ctx;
     this.#execution = execution;
     this.#call = call;

@@ -6,9 +6,9 @@
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { currentBranch } from '../flow/inference.ts';
-import type { AgentContext } from '../flow/context.ts';
+import type { AgentContext } from '../flow/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
-import { authorizationName, contextItems, operationsAhead } from '../flow/run-log.ts';
+import { authorizationName, contextItems, operationsAhead } from '../flow/execution/run-log.ts';
 import { readParsedInput, toJson, type ToolCall, toolStepName } from './tool-step.ts';
 
 const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;

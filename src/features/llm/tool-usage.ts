@@ -6,10 +6,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Telemetry } from 'ai';
 import { checkOptions, errorMessage, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
-import type { SpendReport } from '../flow/context.ts';
+import type { SpendReport } from '../flow/definition/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { hasReportedSpend, runningStep } from '../flow/step-runner.ts';
-import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
+import { hasReportedSpend, runningStep } from '../flow/operations/step-runner.ts';
+import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/definition/usage.ts';
 import { watchSdkRequests } from './sdk-requests.ts';
 
 /** The argument of `reportUsage`. It needs at least one of the token counts or `usd`. */

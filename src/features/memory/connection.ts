@@ -12,7 +12,7 @@ import { checkOptions, ClosedError, copyJson, is, errorMessage } from '../../cor
 import { warn } from '../../platform/callbacks.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import type { Memory } from './client.ts';
+import type { Memory } from './client/client.ts';
 import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import { operatingAgent, personAgent } from './names.ts';
 import { openMemory } from './open.ts';
@@ -28,8 +28,8 @@ import {
   memoryStorePath,
 } from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
-import { checkCaller, type MemoryCaller } from './requests.ts';
-import { createUserMemory } from './user-memory.ts';
+import { checkCaller, type MemoryCaller } from './client/requests.ts';
+import { createUserMemory } from './users/user-memory.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory

@@ -1,7 +1,7 @@
 /** The error that memory operations reject with. */
 import type { memory } from '../../core/contracts/index.ts';
 import { InvalidOptionError, SkeinError } from '../../core/kernel/errors.ts';
-import type { Agreement } from './consensus-options.ts';
+import type { Agreement } from './consensus/consensus-options.ts';
 
 /** A memory operation was rejected. `reason` is a stable code for the kind of rejection; `message` gives the cause. */
 export class MemoryRefused extends SkeinError {

@@ -1,16 +1,16 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
 export { AUTHOR, memoryIdentity } from './keys.ts';
-export { Memory } from './client.ts';
+export { Memory } from './client/client.ts';
 export type { KeptMemory } from './core/index.ts';
-export type { Consistency } from './consistency.ts';
-export { CONSENSUS_MS_MAX } from './agreement.ts';
-export type { Agreement, ConsensusGroup, ConsensusOptions } from './consensus-options.ts';
-export { groupProblem, storedGroup } from './group-file.ts';
-export type { Amended, Amendment } from './amend.ts';
-export type { Erasure } from './forget.ts';
-export type { ForgetUserOptions, UserMemoryErasure } from './user-memories.ts';
+export type { Consistency } from './client/consistency.ts';
+export { CONSENSUS_MS_MAX } from './consensus/agreement.ts';
+export type { Agreement, ConsensusGroup, ConsensusOptions } from './consensus/consensus-options.ts';
+export { groupProblem, storedGroup } from './consensus/group-file.ts';
+export type { Amended, Amendment } from './client/amend.ts';
+export type { Erasure } from './client/forget.ts';
+export type { ForgetUserOptions, UserMemoryErasure } from './users/user-memories.ts';
 export { openMemory } from './open.ts';
-export { type Sharing, sharing } from './sharing.ts';
+export { type Sharing, sharing } from './sync/sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
 export { isOtherAgentsScope, personAgent } from './names.ts';
 export { type Embeddings, type EmbeddingsOptions, aReranker } from './embedding-options.ts';
@@ -18,9 +18,9 @@ export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 export type { MemoryOptions } from './options.ts';
 export { hasMemory, MEMORY_REALM, proposalsDirectory } from './location.ts';
-export { type Card, readCard } from './card.ts';
-export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
-export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './stream-sync.ts';
+export { type Card, readCard } from './sync/card.ts';
+export { compareWithCheckpoint, memoryCheckpoint } from './sync/checkpoint.ts';
+export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './sync/stream-sync.ts';
 export { findHolder, type MemoryAccess } from './remote.ts';
 export { connectMemory, reachMemory } from './connection.ts';
 export type { MergeFunction, MergeResult } from './merge-functions.ts';
@@ -47,9 +47,9 @@ export type {
   MemoryItem,
   SearchMemoryOptions,
   UserMemory,
-} from './user-types.ts';
-export { byPriority, isCurrent, withHistory } from './user-facts.ts';
-export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';
+} from './users/user-types.ts';
+export { byPriority, isCurrent, withHistory } from './users/user-facts.ts';
+export { isScopeOfUser, scopeOfUserHash } from './core/sharing/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
 export { resolvePassphrase } from './names.ts';
 export { inspectStoredMemory, type MemoryInspection, type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';

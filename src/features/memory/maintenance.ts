@@ -25,7 +25,7 @@ import { MemoryRefused } from './errors.ts';
 import { memoryHostName, memoryAddress, hostIdFromAddress, operatingAgent, isOtherAgentsScope } from './names.ts';
 import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, encryptionSegment } from './keys.ts';
 import { clusterKeyPath, readClusterKey } from './cluster-key.ts';
-import { groupPath } from './group-file.ts';
+import { groupPath } from './consensus/group-file.ts';
 import { hostNames } from './list-memories.ts';
 import { decodeRecords } from './storage/encoding.ts';
 import { HOST_ACTOR } from '../../core/contracts/host.ts';

@@ -30,30 +30,30 @@ import { operatingAgent, hostIdFromAddress, resolvePassphrase } from './names.ts
 import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { purgeAndRotate, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './open-retry.ts';
-import { Memory } from './client.ts';
+import { Memory } from './client/client.ts';
 import { Vectors } from './vectors.ts';
 import { resolveReranker } from './embedding-options.ts';
-import { connectGroup, withGroup } from './group-member.ts';
+import { connectGroup, withGroup } from './consensus/group-member.ts';
 import { MemoryMetrics } from './metrics.ts';
-import { followInstances } from './instances.ts';
+import { followInstances } from './sync/instances.ts';
 import { StoreLink } from './shared/link.ts';
-import { StreamBus } from './stream-bus.ts';
-import { acceptStreams, syncCommands } from './stream-endpoint.ts';
+import { StreamBus } from './sync/stream-bus.ts';
+import { acceptStreams, syncCommands } from './sync/stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { createDamageHandler, DamageNotice } from './storage/repair.ts';
 
 // A scrub is slow, so it waits this long for further erasures, unless a caller is waiting for it.
 const SCRUB_DELAY_MS = 1000;
 
-export type { Memory } from './client.ts';
-export type { Placing } from './client-replication.ts';
-export type { MemoryStats } from './stats.ts';
+export type { Memory } from './client/client.ts';
+export type { Placing } from './client/client-replication.ts';
+export type { MemoryStats } from './client/stats.ts';
 export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { committedRecords, dropScope, forgetMemory, rekeyMemory } from './maintenance.ts';
 export { isOtherAgentsScope, personAgent } from './names.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';
-export { type Sharing, sharing } from './sharing.ts';
+export { type Sharing, sharing } from './sync/sharing.ts';
 
 /**
  * Opens an agent's persistent memory, creating it if necessary. Only one process can have a memory open; this waits up to 10

@@ -5,14 +5,14 @@ import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../core/protocol/index.ts';
-import { type Retention, retentionRule } from '../../runtime/embedded/store/retention.ts';
-import type { Consistency } from './consistency.ts';
+import { type Retention, retentionRule } from '../../runtime/embedded/store/pruning/retention.ts';
+import type { Consistency } from './client/consistency.ts';
 import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embedding-options.ts';
 import type { EmbeddingAccount } from './io/vectors/embedder.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
-import { aGroup, type ConsensusGroup } from './consensus-options.ts';
+import { aGroup, type ConsensusGroup } from './consensus/consensus-options.ts';
 import type { PendingLearnRequest } from './pending-learns.ts';
 
 /** The options of `openMemory`. */

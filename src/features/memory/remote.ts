@@ -9,12 +9,12 @@ import { memory } from '../../core/contracts/index.ts';
 import { errorMessage, getField } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import type { Memory } from './client.ts';
+import type { Memory } from './client/client.ts';
 import { unlockClusterKey } from './cluster-key.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
-import type { MemoryCaller } from './requests.ts';
+import type { MemoryCaller } from './client/requests.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files

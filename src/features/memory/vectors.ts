@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../core/kernel/index.ts';
-import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { HaltRegister } from '../../runtime/embedded/halt/register.ts';
 import { embedderOptions } from './embedding-options.ts';
 import { MemoryRefused } from './errors.ts';

@@ -1,6 +1,6 @@
 /** Lists the scopes that a halt can name to stop a run or one of its agents. */
 import type { work } from '../../core/contracts/index.ts';
-import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { agentScopes } from './agents/core/halted-agents.ts';
 
 /** Returns the scopes of the run and of its agents, each with its ancestors. */

@@ -6,7 +6,7 @@ import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goals/engine/goal-types.ts';
 import type { Allowances, Problem } from '../../platform/types.ts';
-import type { JournalVerdict } from '../../runtime/embedded/store/journal-check.ts';
+import type { JournalVerdict } from '../../runtime/embedded/store/history/journal-check.ts';
 
 /** The committed state of a run. */
 export interface RunView {

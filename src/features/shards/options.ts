@@ -11,7 +11,7 @@ import {
 } from '../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
 import { aContract, isStoredHaltScope, isToken, formatSubject, withAncestors } from '../../core/protocol/index.ts';
-import { retentionRule } from '../../runtime/embedded/store/retention.ts';
+import { retentionRule } from '../../runtime/embedded/store/pruning/retention.ts';
 import { type AccessRequirement, type FleetActorOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';

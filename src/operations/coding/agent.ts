@@ -8,7 +8,7 @@ import { checkArgument, checkOptions, InvalidOptionError, is } from '../../core/
 import type { Contract } from '../../core/protocol/index.ts';
 import { agent } from '../../features/flow/open.ts';
 import type { Agent, AgentContext, StepOptions } from '../../features/flow/index.ts';
-import { metered } from '../../features/flow/meter.ts';
+import { metered } from '../../features/flow/operations/meter.ts';
 import { type BranchFacts, type BranchQuestion, readBranchFacts } from './branch-facts.ts';
 import { codingContract, type CodingRequest, type CodingVerdict } from './contract.ts';
 import { type CodingAgentOptions, RULES } from './options.ts';

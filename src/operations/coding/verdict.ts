@@ -3,7 +3,7 @@
  * for the caller (its "verdict"), and describes the attempts as ledger notes. Costs are in millionths of a USD.
  */
 import type { work } from '../../core/contracts/index.ts';
-import { completionText } from '../../core/protocol/completion.ts';
+import { completionText } from '../../core/protocol/runs/completion.ts';
 import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { earlierRounds } from './stored-work.ts';

@@ -10,7 +10,7 @@ import { displayName } from '../../platform/host-address.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 import type { History } from '../../core/ports/history.ts';
-import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
+import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history/history.ts';
 import { Trace, type TracedEntry } from './message-trace.ts';
 
 export const LINES_MAX = 500; // enough for a task with 100 attempts; further lines are left out and counted

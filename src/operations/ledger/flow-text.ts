@@ -5,9 +5,9 @@
  */
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../core/ports/index.ts';
-import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
-import { isSharedResult } from '../../features/flow/payloads.ts';
-import { readableValue } from '../../features/flow/values.ts';
+import { CALLBACK_STEP } from '../../features/flow/client/callbacks.ts';
+import { isSharedResult } from '../../features/flow/storage/payloads.ts';
+import { readableValue } from '../../features/flow/storage/values.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 

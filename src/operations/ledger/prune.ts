@@ -10,11 +10,11 @@ import type { PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { storeError } from '../../runtime/embedded/store/database.ts';
-import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history.ts';
-import type { SweptBlobs } from '../../runtime/embedded/store/prune-blobs.ts';
-import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/store/prune-closed.ts';
+import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history/history.ts';
+import type { SweptBlobs } from '../../runtime/embedded/store/pruning/prune-blobs.ts';
+import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/store/pruning/prune-closed.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
-import { awaitPruning, readLedgerLength, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
+import { awaitPruning, readLedgerLength, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/pruning/retention.ts';
 import { hostStore, findLedgerStores } from './verify-all.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 

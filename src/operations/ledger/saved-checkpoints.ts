@@ -1,11 +1,11 @@
 /** Tells the stores of a state directory which of their checkpoints a user saves. */
-import { UNCOMPARABLE_TEXT } from '../../runtime/embedded/store/checkpoint-check.ts';
+import { UNCOMPARABLE_TEXT } from '../../runtime/embedded/store/ledger/checkpoint-check.ts';
 import type { FleetLedgers } from './types.ts';
 import { existsSync } from 'node:fs';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { policyStore } from '../../platform/policy/ledger.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { keepCheckpoint, withKeptCheckpoint } from '../../runtime/embedded/store/saved-checkpoints.ts';
+import { keepCheckpoint, withKeptCheckpoint } from '../../runtime/embedded/store/ledger/saved-checkpoints.ts';
 import { storePathForOrigin } from './verify-all.ts';
 
 /** Skips the ledgers that are never pruned: those of runs and meshes, which are stored elsewhere, and the policy's. */

@@ -16,11 +16,11 @@ import { openNote, parseNote, splitNotes } from '../../core/protocol/checkpoint.
 import { fleetRoot } from '../../core/protocol/witness.ts';
 import type { Places, VerifyOptions } from '../../runtime/embedded/index.ts';
 import { sha256 } from '../../runtime/embedded/crypto/sha256.ts';
-import { keysBeside, verifySignature } from '../../runtime/embedded/store/host-key.ts';
-import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
-import { readLedgerName } from '../../runtime/embedded/store/ledger-name.ts';
+import { keysBeside, verifySignature } from '../../runtime/embedded/store/ledger/host-key.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger/ledger-check.ts';
+import { readLedgerName } from '../../runtime/embedded/store/ledger/ledger-name.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
-import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
+import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/ledger/witness.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';

@@ -5,14 +5,14 @@
  * passed.
  */
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
-import { inspectDatabaseMemory, inspectReplicas } from '../../features/fleet/cluster/memory-inspection.ts';
+import { inspectDatabaseMemory, inspectReplicas } from '../../features/fleet/cluster/memory/memory-inspection.ts';
 import { readRecord } from '../../features/fleet/cluster/node-record.ts';
 import { runJob } from '../../features/fleet/users/jobs.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
-import { readKeys } from '../../runtime/embedded/store/host-key.ts';
-import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
+import { readKeys } from '../../runtime/embedded/store/ledger/host-key.ts';
+import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/ledger/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
 import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { hostLedgerOrigin, issueProof } from '../../runtime/postgres/ledger-proofs.ts';

@@ -30,7 +30,7 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
   const dataLink: typeof link = async () => {
     const client = await link();
     if (performance.now() - checkedAt < RESTORE_CHECK_MS) return client;
-    const { refuseUnerasedData } = await import('../../features/fleet/cluster/restore-notice.ts');
+    const { refuseUnerasedData } = await import('../../features/fleet/cluster/users/restore-notice.ts');
     await refuseUnerasedData(client.database, client.fleet.name);
     checkedAt = performance.now();
     return client;

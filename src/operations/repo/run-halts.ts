@@ -1,5 +1,5 @@
 /** Orders a halt, and reports when its scope matches nothing in this state directory. */
-import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';

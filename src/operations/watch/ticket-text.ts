@@ -1,5 +1,5 @@
 /** What `skein watch` writes on tickets and pull requests. Named people are the accounts that may steer work. */
-import { labelText } from '../../core/protocol/completion.ts';
+import { labelText } from '../../core/protocol/runs/completion.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { escapeMarkdown, evidenceMarkdown } from '../../features/run/verdict/evidence-display.ts';
 import { mentionName } from './commands.ts';

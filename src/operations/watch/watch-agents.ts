@@ -4,7 +4,7 @@
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
-import { metered } from '../../features/flow/meter.ts';
+import { metered } from '../../features/flow/operations/meter.ts';
 import { agent } from '../../features/flow/open.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import type { QueueState } from './merge-queue.ts';

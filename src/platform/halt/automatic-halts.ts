@@ -5,7 +5,7 @@
  * If a rule fires, the halt is signed with the state directory's key and appended to the halt record (`register`), the log of
  * signed halt orders. It is then enforced like a manual halt.
  */
-import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../../core/protocol/halts/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
 import type { Observed } from '../../core/ports/index.ts';
 import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';

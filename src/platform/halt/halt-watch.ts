@@ -10,7 +10,7 @@
  * agent fails or the agents are slow.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
-import { abortsWork } from '../../core/protocol/halt-levels.ts';
+import { abortsWork } from '../../core/protocol/halts/halt-levels.ts';
 import { stageConcurrency, ResumeStage } from '../../core/host/index.ts';
 import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';

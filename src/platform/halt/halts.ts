@@ -12,7 +12,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { abortsWork, HALT_MODES } from '../../core/protocol/halt-levels.ts';
+import { abortsWork, HALT_MODES } from '../../core/protocol/halts/halt-levels.ts';
 import type { HaltAck, Operator, Places, HaltParticipant } from '../../runtime/embedded/index.ts';
 import { openOperator } from '../../runtime/embedded/halt/operator.ts';
 import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
@@ -22,8 +22,8 @@ import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/supervisor/record.ts';
 import type { HaltAuthority, HaltOrder } from '../../core/protocol/index.ts';
-import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protocol/halt-order.ts';
-import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
+import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protocol/halts/halt-order.ts';
+import { LEASE_LIFE } from '../../core/protocol/halts/lease-keeper.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import { displayName } from '../host-address.ts';
 import { changeOperators, findFreezes, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from './orders.ts';

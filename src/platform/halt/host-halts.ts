@@ -3,10 +3,10 @@
  * shared log of halt orders) is unusable. A host may start effects only while it has a short lease, which reading the record
  * renews.
  */
-import { abortsWork } from '../../core/protocol/halt-levels.ts';
+import { abortsWork } from '../../core/protocol/halts/halt-levels.ts';
 import type { Host } from '../../core/host/index.ts';
 import type { Halt } from '../../core/ports/index.ts';
-import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { type HaltWatch, watchHalts } from '../../runtime/embedded/halt/watch.ts';
 import { hostId } from '../host-address.ts';
 import type { HostCommands } from '../host-commands.ts';

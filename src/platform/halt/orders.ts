@@ -6,7 +6,7 @@
  * - In an order, `names` is the epoch of the halt that it refers to, and `share` is the percentage of agents that may run.
  * - Each operator key has a role. A key with the role `HALTS_ONLY` cannot lift halts.
  */
-import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../../core/protocol/halts/halt-levels.ts';
 import {
   ANY_KEY,
   authorityProblem,
@@ -15,7 +15,7 @@ import {
   HALTS_ONLY,
   RESUME_STAGES,
   signerRoles,
-} from '../../core/protocol/halt-order.ts';
+} from '../../core/protocol/halts/halt-order.ts';
 import type { HaltAuthority, HaltInForce, HaltLog } from '../../core/protocol/index.ts';
 import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
 import { displayName } from '../host-address.ts';

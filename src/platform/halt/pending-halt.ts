@@ -5,7 +5,7 @@
  */
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
+import { LEASE_LIFE } from '../../core/protocol/halts/lease-keeper.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '../../runtime/embedded/halt/pending.ts';
 import { HaltRegister, type HaltParticipant } from '../../runtime/embedded/halt/register.ts';

@@ -10,9 +10,9 @@ import { StoreError } from '../../core/ports/store.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import type { SqliteStoreOptions } from '../../runtime/embedded/index.ts';
 import { witnessPath } from '../../runtime/embedded/places.ts';
-import { readEntries } from '../../runtime/embedded/store/entries.ts';
-import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
-import { readWitness } from '../../runtime/embedded/store/witness.ts';
+import { readEntries } from '../../runtime/embedded/store/ledger/entries.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger/ledger-check.ts';
+import { readWitness } from '../../runtime/embedded/store/ledger/witness.ts';
 import { commitOnce } from '../commit-once.ts';
 
 /** The ledger's name in `skein verify`. */

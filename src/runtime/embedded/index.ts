@@ -119,12 +119,12 @@ export { MASK, Masker } from './secrets/masker.ts';
 export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
-export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/checkpoint-check.ts';
-export { prepareStamps, readStamps, STAMP_TRIGGERS } from './store/history-stamps.ts';
-export { HISTORY_TABLES } from './store/history-tables.ts';
-export { keepCheckpoint, readSavedSizes, withKeptCheckpoint } from './store/saved-checkpoints.ts';
-export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
-export { LedgerPruning } from './store/prune-ledger.ts';
+export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/ledger/checkpoint-check.ts';
+export { prepareStamps, readStamps, STAMP_TRIGGERS } from './store/history/history-stamps.ts';
+export { HISTORY_TABLES } from './store/history/history-tables.ts';
+export { keepCheckpoint, readSavedSizes, withKeptCheckpoint } from './store/ledger/saved-checkpoints.ts';
+export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/ledger/subtree-roots.ts';
+export { LedgerPruning } from './store/pruning/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
 export {
   pruneInRounds,
@@ -137,14 +137,14 @@ export {
   LIVE_BLOB_AGE_MS_MIN,
   hostPruner,
   keepExpiring,
-} from './store/retention.ts';
+} from './store/pruning/retention.ts';
 export { countLettersByAudience, readOldestLetters, tallyLetters } from './store/letter-order.ts';
 export { haltCrypto } from './halt/register.ts';
-export { fromHistory, SqliteHistory, onPruneThread, rowsToCommits } from './store/history.ts';
-export { type SweptBlobs, blobNamesIn } from './store/prune-blobs.ts';
-export { canShrink, pruneClosed, rebuildStore, type ClosedStore, withClosedStore } from './store/prune-closed.ts';
-export { readLedgerName } from './store/ledger-name.ts';
-export { readEntryRange } from './store/entries.ts';
+export { fromHistory, SqliteHistory, onPruneThread, rowsToCommits } from './store/history/history.ts';
+export { type SweptBlobs, blobNamesIn } from './store/pruning/prune-blobs.ts';
+export { canShrink, pruneClosed, rebuildStore, type ClosedStore, withClosedStore } from './store/pruning/prune-closed.ts';
+export { readLedgerName } from './store/ledger/ledger-name.ts';
+export { readEntryRange } from './store/ledger/entries.ts';
 export { NewerFormatError, checkFileFormat } from './format-version.ts';
 export { pollHaltRecord } from './halt/poll.ts';
 export { type StorePlace, StoreReader } from './store/store-reader.ts';
@@ -153,14 +153,14 @@ export { machineName } from './machine-name.ts';
 export { appendFollowed } from './halt/lease-stream.ts';
 export { temporaryOperator } from './halt/operator.ts';
 export { holdClusterLease } from './halt/cluster-lease.ts';
-export { isMoved, markMoved, unmarkMoved } from './store/history-moved.ts';
+export { isMoved, markMoved, unmarkMoved } from './store/history/history-moved.ts';
 export { type StoreCipher, decryptRecords, encryptCommit, encryptJournal } from './crypto/store-cipher.ts';
 export { type HostRow, readStoreLayout, compareRecords } from './store/database.ts';
 export { listTables, withSnapshot, EmptyStoreError } from './store/reading.ts';
-export { deadLetterEntries } from './store/ledger-page.ts';
+export { deadLetterEntries } from './store/ledger/ledger-page.ts';
 export { asBuffer, StreamKey } from './crypto/stream-key.ts';
-export { readKeys, readPublicKeyFile, signerBeside } from './store/host-key.ts';
-export type { WitnessReading } from './store/witness.ts';
+export { readKeys, readPublicKeyFile, signerBeside } from './store/ledger/host-key.ts';
+export type { WitnessReading } from './store/ledger/witness.ts';
 export {
   type JournalTexts,
   type LedgerEnd,
@@ -170,16 +170,22 @@ export {
   unpackWrites,
   type LARGE_VALUE_BYTES,
 } from './store/packing.ts';
-export { addEntryKeys, addInputKeys, hashIndexKey } from './store/history-index.ts';
-export { WINDOW_BYTES_MAX } from './store/history-keeper.ts';
-export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.ts';
-export { type StoredEntry, storedEntries } from './store/segment.ts';
-export { inputsIn, matchingEntries, type MentionsOptions, commitWrites, sourceJournalRow } from './store/history-mentions.ts';
-export { prunedBefore } from './store/history-blocks.ts';
-export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger-check.ts';
-export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger-resume.ts';
-export { CHECKPOINT_EVERY, ledgerOrigin } from './store/ledger-origin.ts';
-export { PrunedEntryError } from './store/proof.ts';
+export { addEntryKeys, addInputKeys, hashIndexKey } from './store/history/history-index.ts';
+export { WINDOW_BYTES_MAX } from './store/history/history-keeper.ts';
+export { type JournalRow, parseInputs, journalRows } from './store/history/journal-rows.ts';
+export { type StoredEntry, storedEntries } from './store/ledger/segment.ts';
+export {
+  inputsIn,
+  matchingEntries,
+  type MentionsOptions,
+  commitWrites,
+  sourceJournalRow,
+} from './store/history/history-mentions.ts';
+export { prunedBefore } from './store/history/history-blocks.ts';
+export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger/ledger-check.ts';
+export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger/ledger-resume.ts';
+export { CHECKPOINT_EVERY, ledgerOrigin } from './store/ledger/ledger-origin.ts';
+export { PrunedEntryError } from './store/ledger/proof.ts';
 export {
   keptRows,
   Ranges,
@@ -188,8 +194,8 @@ export {
   OPEN_TABLES,
   parsePruneRecord,
   addKeptCommits,
-} from './store/prune-record.ts';
-export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/journal.ts';
+} from './store/pruning/prune-record.ts';
+export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/history/journal.ts';
 export type { CacheLayer } from './exec.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
@@ -208,7 +214,7 @@ export {
 } from './store/encryption.ts';
 export { type MasterKey, masterKey } from './crypto/key-source.ts';
 export { isKeySource, keyMissing, localMasterKey } from './crypto/master-key.ts';
-export { recordBlobRefs, type JournalVerdict, JournalCheck } from './store/journal-check.ts';
+export { recordBlobRefs, type JournalVerdict, JournalCheck } from './store/history/journal-check.ts';
 export {
   digestOfLeaves,
   hashPart,
@@ -218,12 +224,12 @@ export {
   type ErasedParts,
   partContents,
   withoutParts,
-} from './store/journal-parts.ts';
+} from './store/history/journal-parts.ts';
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
 export { packWrites, unpackWritesTo } from './store/packing.ts';
-export { searchFile, searchInMemory } from './store/search-file.ts';
-export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';
-export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';
+export { searchFile, searchInMemory } from './store/search/search-file.ts';
+export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search/search-tables.ts';
+export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search/search-tables.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
 export type { createProxyAgent, followProxyVariables } from './proxy/clients.ts';
 export type { findLargeValues, unescaped } from './store/large-value-writer.ts';

@@ -13,7 +13,7 @@ import { concat, equalBytes } from '../../core/kernel/index.ts';
 import type { Keys } from '../../core/ports/index.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import type { Crypto, KeyRing } from '../../core/protocol/index.ts';
-import { HostKeys } from '../../core/protocol/host-keys.ts';
+import { HostKeys } from '../../core/protocol/identity/host-keys.ts';
 import { syncPathSync } from './atomic-file.ts';
 
 const MAGIC = Uint8Array.of(0x53, 0x4b, 0x53, 1); // "SKS", layout 1

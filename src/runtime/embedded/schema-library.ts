@@ -1,6 +1,6 @@
 /** Registers a lazy loader for the schema validation library, so that a program that validates nothing never loads it. */
 import { createRequire } from 'node:module';
-import { provideValidatorLibrary } from '../../core/protocol/schema.ts';
+import { provideValidatorLibrary } from '../../core/protocol/schemas/schema.ts';
 
 type Library = ReturnType<Parameters<typeof provideValidatorLibrary>[0]>;
 

@@ -2,9 +2,9 @@
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
-import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
-import type { JournalRow } from '../embedded/store/journal-rows.ts';
-import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
+import { type ErasedParts, withoutParts } from '../embedded/store/history/journal-parts.ts';
+import type { JournalRow } from '../embedded/store/history/journal-rows.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/pruning/retention.ts';
 import { postgresBlobs } from './blobs.ts';
 import type { Database, Queryable } from './database.ts';
 import { type Block, journalBlock, ledgerBlock } from './history-index.ts';

@@ -8,10 +8,10 @@
  * A `Place` is a position in a log: [incarnation, commit] in the journal, and [0, index] in the ledger. A `Span` is the rows
  * after the place `after`, up to and including `last`.
  */
-import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history-index.ts';
-import { WINDOW_BYTES_MAX } from '../embedded/store/history-keeper.ts';
-import { type JournalRow, parseInputs } from '../embedded/store/journal-rows.ts';
-import type { StoredEntry } from '../embedded/store/segment.ts';
+import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history/history-index.ts';
+import { WINDOW_BYTES_MAX } from '../embedded/store/history/history-keeper.ts';
+import { type JournalRow, parseInputs } from '../embedded/store/history/journal-rows.ts';
+import type { StoredEntry } from '../embedded/store/ledger/segment.ts';
 import type { Database, Queryable } from './database.ts';
 import {
   entriesIn,

@@ -4,8 +4,8 @@
  */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
-import type { JournalRow } from '../embedded/store/journal-rows.ts';
-import type { StoredEntry } from '../embedded/store/segment.ts';
+import type { JournalRow } from '../embedded/store/history/journal-rows.ts';
+import type { StoredEntry } from '../embedded/store/ledger/segment.ts';
 import type { Database, Queryable } from './database.ts';
 import { expandRow } from './large-values.ts';
 

@@ -5,8 +5,8 @@
  */
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { rowsToCommits } from '../embedded/store/history.ts';
-import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history-mentions.ts';
+import { rowsToCommits } from '../embedded/store/history/history.ts';
+import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history/history-mentions.ts';
 import type { Database, Queryable } from './database.ts';
 import { databaseError } from './errors.ts';
 import { JOURNAL, journalBlock, LEDGER, ledgerBlock, type Log, nextSpan } from './history-index.ts';

@@ -10,7 +10,7 @@
 import { hash } from 'node:crypto';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
-import type { JournalRow } from '../embedded/store/journal-rows.ts';
+import type { JournalRow } from '../embedded/store/history/journal-rows.ts';
 import { findLargeValues, unescaped } from '../embedded/store/large-value-writer.ts';
 import { escaped } from '../embedded/store/large-values.ts';
 import { LARGE_VALUE_BYTES, packWrites, unpackWrites } from '../embedded/store/packing.ts';

@@ -9,11 +9,11 @@ import type { NoteKey } from '../../core/protocol/index.ts';
 import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
-import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/checkpoint-check.ts';
-import { JournalCheck } from '../embedded/store/journal-check.ts';
-import { DIGESTED_REALM } from '../embedded/store/journal.ts';
-import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger-check.ts';
-import type { ResumePoint, TreeHead } from '../embedded/store/ledger-resume.ts';
+import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/ledger/checkpoint-check.ts';
+import { JournalCheck } from '../embedded/store/history/journal-check.ts';
+import { DIGESTED_REALM } from '../embedded/store/history/journal.ts';
+import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger/ledger-check.ts';
+import type { ResumePoint, TreeHead } from '../embedded/store/ledger/ledger-resume.ts';
 import type { Queryable } from './database.ts';
 import {
   entriesIn,

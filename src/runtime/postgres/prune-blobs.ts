@@ -6,9 +6,9 @@ import { hash } from 'node:crypto';
 import type { PruneRecord } from '../../core/ports/history.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import { unpackWrites } from '../embedded/store/packing.ts';
-import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';
-import { keptRows, Ranges, journalRowTime } from '../embedded/store/prune-record.ts';
-import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
+import { blobNamesIn, type SweptBlobs } from '../embedded/store/pruning/prune-blobs.ts';
+import { keptRows, Ranges, journalRowTime } from '../embedded/store/pruning/prune-record.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/pruning/retention.ts';
 import type { Database, Queryable } from './database.ts';
 import {
   type CipherSource,

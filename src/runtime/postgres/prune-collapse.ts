@@ -4,8 +4,8 @@
  */
 import type { PruneRecord } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { Ranges } from '../embedded/store/prune-record.ts';
-import { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from '../embedded/store/subtree-roots.ts';
+import { Ranges } from '../embedded/store/pruning/prune-record.ts';
+import { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from '../embedded/store/ledger/subtree-roots.ts';
 import { byteaArray } from './array-parameter.ts';
 import type { Database, Queryable } from './database.ts';
 import { ledgerName, type StoredHost } from './history-rows.ts';

@@ -7,9 +7,9 @@
  */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
-import type { JournalRow } from '../embedded/store/journal-rows.ts';
-import { findEntryDefect } from '../embedded/store/ledger-check.ts';
-import { LedgerPruning } from '../embedded/store/prune-ledger.ts';
+import type { JournalRow } from '../embedded/store/history/journal-rows.ts';
+import { findEntryDefect } from '../embedded/store/ledger/ledger-check.ts';
+import { LedgerPruning } from '../embedded/store/pruning/prune-ledger.ts';
 import {
   addKeptCommits,
   addOpenKeys,
@@ -17,7 +17,7 @@ import {
   OPEN_TABLES,
   parsePruneRecord,
   journalRowTime,
-} from '../embedded/store/prune-record.ts';
+} from '../embedded/store/pruning/prune-record.ts';
 import type { Database, Queryable } from './database.ts';
 import { journalRowBytes, JOURNAL, LEDGER } from './history-index.ts';
 import {

@@ -9,8 +9,8 @@
  * - `search_head` (the head) has the indexer's progress. `at` is the time of the last indexed commit. `revision` is for
  * optimistic locking: a write succeeds only if it is still the one that the indexer read.
  */
-import type { IndexHead, IndexQuery, IndexRow, SearchTables } from '../embedded/store/search-tables.ts';
-import { OPEN_POSITION, POSITIONS_PER_MS } from '../embedded/store/search-tables.ts';
+import type { IndexHead, IndexQuery, IndexRow, SearchTables } from '../embedded/store/search/search-tables.ts';
+import { OPEN_POSITION, POSITIONS_PER_MS } from '../embedded/store/search/search-tables.ts';
 import type { Database, Queryable } from './database.ts';
 import { journalBlock } from './history-index.ts';
 import { inSnapshot, type Place, type StoredHost, WHOLE_LOG } from './history-rows.ts';

@@ -26,7 +26,7 @@ import {
   type TableName,
 } from '../../core/ports/index.ts';
 import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypto/store-cipher.ts';
-import { DIGESTED_REALM, PendingInputs } from '../embedded/store/journal.ts';
+import { DIGESTED_REALM, PendingInputs } from '../embedded/store/history/journal.ts';
 import { CommitGroup, type Tenure } from './commit-group.ts';
 import { writeGroup } from './commit-statement.ts';
 import { databaseError } from './errors.ts';

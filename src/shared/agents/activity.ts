@@ -15,7 +15,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../runtime/embedded/exec.ts';
 import { removeTree } from '../workspace/repository/remove-tree.ts';
-import { messageTail } from '../../core/protocol/questions.ts';
+import { messageTail } from '../../core/protocol/runs/questions.ts';
 import { cloudFolders, selectedCloud } from './agent-variables.ts';
 import { withoutBlocks } from './decision-record.ts';
 import { failureLine } from './failure-line.ts';

@@ -1,5 +1,5 @@
 /** Finds how to read an agent's output. Presets bring their own formats, and the others are defined here. */
-import type { AgentFormat } from '../../core/protocol/run-options.ts';
+import type { AgentFormat } from '../../core/protocol/runs/run-options.ts';
 import { type Fields, object, parse, sum, text } from './json-fields.ts';
 import { asText, retryEntry, type Sink, toolCall } from './transcript/formats.ts';
 import { type MutableUsage, recordError, recordMessage } from './usage-state.ts';

@@ -1,5 +1,5 @@
 /** The usage state that the per-program output parsers accumulate, and the helpers that they share. */
-import { messageTail } from '../../core/protocol/questions.ts';
+import { messageTail } from '../../core/protocol/runs/questions.ts';
 import type { DecisionReader } from './decision-record.ts';
 import { object } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';

@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
 import { isPlainObject } from '../../core/kernel/index.ts';
 import { fleetOfMemberToken, LINE_BYTES_MAX } from '../../features/fleet/index.ts';
-import { findMemberSocket, listMemberFleets } from '../../features/fleet/mesh/socket.ts';
+import { findMemberSocket, listMemberFleets } from '../../features/fleet/mesh/members/socket.ts';
 import { isLoopback, refuseUpgrade } from '../../platform/index.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Access } from './access/index.ts';

@@ -8,7 +8,7 @@ import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
 import { MemberEndpoint } from './member-endpoint.ts';
-import { isCallback } from './routes/callbacks.ts';
+import { isCallback } from './routes/messages/callbacks.ts';
 import { ROUTES } from './routes/index.ts';
 import { corsHeaders, userTokenOf } from './user-tokens/requests.ts';
 import { USER_TOKEN_ROUTES } from './user-tokens/routes.ts';

@@ -4,9 +4,9 @@ import type { RunView } from '../../features/run/index.ts';
 import type { Fleet } from '../../operations/repo/index.ts';
 import { type ApiContext, openContext } from '../http/context.ts';
 import type { ApiRequest } from '../http/route.ts';
-import { runReader } from '../http/routes/runs-data.ts';
-import { COLUMNS } from '../http/routes/runs-schemas.ts';
-import { RUN_ROUTES } from '../http/routes/runs.ts';
+import { runReader } from '../http/routes/runs/runs-data.ts';
+import { COLUMNS } from '../http/routes/runs/runs-schemas.ts';
+import { RUN_ROUTES } from '../http/routes/runs/runs.ts';
 import { shownCommit } from '../shared/diff-marks.ts';
 import type { Surface } from '../shared/surface.ts';
 

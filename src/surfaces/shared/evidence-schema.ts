@@ -1,8 +1,8 @@
 /** The JSON schema of a change's evidence, which mirrors the record `work.Evidence`. */
 import type { Static, TSchema } from 'typebox';
 import type { work } from '../../core/contracts/index.ts';
-import { described } from '../../core/protocol/described.ts';
-import { Type } from '../../core/protocol/schema.ts';
+import { described } from '../../core/protocol/schemas/described.ts';
+import { Type } from '../../core/protocol/schemas/schema.ts';
 
 const closed = { additionalProperties: false } as const;
 const Text = Type.String();

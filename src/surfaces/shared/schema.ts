@@ -4,7 +4,7 @@
  * Money is in millionths of a USD, and times are in milliseconds or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
-import { described } from '../../core/protocol/described.ts';
+import { described } from '../../core/protocol/schemas/described.ts';
 import { SkeinFile } from '../../features/run/config/skein-file.ts';
 import { EvidenceJson } from './evidence-schema.ts';
 

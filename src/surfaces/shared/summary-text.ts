@@ -1,6 +1,6 @@
 /** Phrases about a run summary that the terminal and the console share. */
 import type { work } from '../../core/contracts/index.ts';
-import { labelText } from '../../core/protocol/completion.ts';
+import { labelText } from '../../core/protocol/runs/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money, plural } from './terminal.ts';

@@ -11,7 +11,7 @@ import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
-import { completionText } from '../../core/protocol/completion.ts';
+import { completionText } from '../../core/protocol/runs/completion.ts';
 import type { RunCost } from '../../features/run/index.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
-import { archiveRows } from '../../../src/runtime/embedded/store/history-archive.ts';
-import { SqliteHistory } from '../../../src/runtime/embedded/store/history.ts';
-import { awaitPruning } from '../../../src/runtime/embedded/store/retention.ts';
+import { archiveRows } from '../../../src/runtime/embedded/store/history/history-archive.ts';
+import { SqliteHistory } from '../../../src/runtime/embedded/store/history/history.ts';
+import { awaitPruning } from '../../../src/runtime/embedded/store/pruning/retention.ts';
 import { historyConformance } from './history.ts';
 
 const OWNER = { realm: 'test', host: '0123456789ab' };

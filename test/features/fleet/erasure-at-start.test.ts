@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { recordPath } from '../../../src/features/fleet/cluster/node-record.ts';
-import { startUsers } from '../../../src/features/fleet/cluster/users.ts';
+import { startUsers } from '../../../src/features/fleet/cluster/users/users.ts';
 import { noteErasures } from '../../../src/features/fleet/users/erasure-file.ts';
 
 test('a starting node repeats an interrupted erasure, but not one that begins while it catches up', async () => {

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Cleanups } from '../../../src/features/fleet/mesh/cleanups.ts';
-import { remoteTargets } from '../../../src/features/fleet/mesh/gather-remote.ts';
-import { GatherSession } from '../../../src/features/fleet/mesh/gather-session.ts';
+import { remoteTargets } from '../../../src/features/fleet/mesh/gather/gather-remote.ts';
+import { GatherSession } from '../../../src/features/fleet/mesh/gather/gather-session.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { newHome, opened } from './running-fleets.ts';

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { flow } from '../../../src/core/contracts/index.ts';
-import { signDecision } from '../../../src/features/flow/approval-signature.ts';
-import { decideApproval, readApprovals } from '../../../src/features/flow/approval-store.ts';
+import { signDecision } from '../../../src/features/flow/approvals/approval-signature.ts';
+import { decideApproval, readApprovals } from '../../../src/features/flow/approvals/approval-store.ts';
 import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { agent } from '../../../src/features/flow/index.ts';
 import { openMemory } from '../../../src/features/memory/open.ts';
 import { changeStored } from '../../../src/platform/host-commands.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
 import { openOperator } from '../../../src/runtime/embedded/halt/operator.ts';
-import { readEntries } from '../../../src/runtime/embedded/store/entries.ts';
+import { readEntries } from '../../../src/runtime/embedded/store/ledger/entries.ts';
 import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 import { eventually, Job, open, outputsOf, scratch } from '../fleet/external/fleets.ts';
 

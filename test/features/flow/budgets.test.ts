@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import { generateText } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { BUDGET_TIMER, Budgets, findInvalidBudget, findInvalidSpend } from '../../../src/features/flow/core/budgets.ts';
+import { BUDGET_TIMER, Budgets, findInvalidBudget, findInvalidSpend } from '../../../src/features/flow/core/limits/budgets.ts';
 import { agent } from '../../../src/features/flow/index.ts';
-import { aiUsage } from '../../../src/features/flow/usage.ts';
+import { aiUsage } from '../../../src/features/flow/definition/usage.ts';
 import { ALERT_INTERVAL } from '../../../src/core/governance/index.ts';
 import { eventually, Job, Note, open, outputsOf, scratch } from '../fleet/external/fleets.ts';
 

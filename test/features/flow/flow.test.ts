@@ -17,7 +17,7 @@ import {
   replayFlow,
   Type,
 } from '../../../src/entry/index.ts';
-import { decideEdition } from '../../../src/features/flow/inspect.ts';
+import { decideEdition } from '../../../src/features/flow/inspection/inspect.ts';
 
 const closed = { additionalProperties: false } as const;
 const of = (type: string, terms = {}) =>

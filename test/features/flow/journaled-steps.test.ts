@@ -5,10 +5,10 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
 import { replay } from '../../../src/core/host/index.ts';
 import { handlerRequests } from '../../../src/core/ports/index.ts';
-import { describeFlow } from '../../../src/features/flow/description.ts';
+import { describeFlow } from '../../../src/features/flow/definition/description.ts';
 import { agent, defineContract, openFlow, Type } from '../../../src/entry/index.ts';
 import { journalRows, readJournal, readEntries } from '../../../src/runtime/embedded/index.ts';
-import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history.ts';
+import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history/history.ts';
 
 const Job = defineContract('job', Type.Object({}));
 

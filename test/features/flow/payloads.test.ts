@@ -9,11 +9,11 @@ import {
   loadPayload,
   readPayloadSync,
   storePayload,
-} from '../../../src/features/flow/payloads.ts';
+} from '../../../src/features/flow/storage/payloads.ts';
 import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/core/protocol/index.ts';
-import { ANY_SHAPE } from '../../../src/core/protocol/wire.ts';
-import { Writer } from '../../../src/core/protocol/wire-lanes.ts';
+import { ANY_SHAPE } from '../../../src/core/protocol/transport/wire.ts';
+import { Writer } from '../../../src/core/protocol/transport/wire-lanes.ts';
 import { blobPath, type Blobs, fileBlobs } from '../../../src/runtime/embedded/blobs.ts';
 
 const LARGE = 'x'.repeat(70_000);

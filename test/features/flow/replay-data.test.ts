@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { hashData, matchesHash } from '../../../src/features/flow/data-hash.ts';
+import { hashData, matchesHash } from '../../../src/features/flow/storage/data-hash.ts';
 import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 import { collectWarnings, lineOf } from './warnings.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript-classic';
 import { describe, expect, it } from 'vitest';
-import { findUnstableUses } from '../../../src/features/flow/handler-scan.ts';
+import { findUnstableUses } from '../../../src/features/flow/testing/handler-scan.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { flowHome } from './fixture.ts';
 import { collectWarnings, lineOf } from './warnings.ts';

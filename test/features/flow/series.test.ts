@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { readSeries } from '../../../src/features/fleet/inspect/series.ts';
-import { Series, SERIES_RANGES } from '../../../src/features/flow/core/series.ts';
-import { Counters } from '../../../src/features/flow/core/status.ts';
+import { Series, SERIES_RANGES } from '../../../src/features/flow/core/reports/series.ts';
+import { Counters } from '../../../src/features/flow/core/reports/status.ts';
 
 /** The records of one agent, which `complete` changes as the flow actor does. */
 function recorder() {

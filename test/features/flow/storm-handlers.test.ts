@@ -5,9 +5,9 @@
 import { expect, it } from 'vitest';
 import { Scheduler } from '../../../src/features/fleet/testing/scheduler.ts';
 import { CRASHED, type Machine, SimulatedProcess } from '../../../src/features/fleet/testing/process.ts';
-import type { FlowClient } from '../../../src/features/flow/client.ts';
-import { describeFlow } from '../../../src/features/flow/description.ts';
-import { offlineBlobs } from '../../../src/features/flow/offline.ts';
+import type { FlowClient } from '../../../src/features/flow/client/client.ts';
+import { describeFlow } from '../../../src/features/flow/definition/description.ts';
+import { offlineBlobs } from '../../../src/features/flow/testing/offline.ts';
 import { agent } from '../../../src/features/flow/open.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';

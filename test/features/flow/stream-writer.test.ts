@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { openFlowWith } from '../../../src/features/flow/open.ts';
-import { StreamWriters } from '../../../src/features/flow/stream-writer.ts';
+import { StreamWriters } from '../../../src/features/flow/streams/stream-writer.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 
 /** A writer whose commits and timers end when the test says so. */

@@ -9,7 +9,7 @@ import { openShard } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { backUp, defineFlag, restore } from '../../../src/entry/index.ts';
 import { partBytes } from '../../../src/operations/object-storage.ts';
-import { isMoved, markMoved } from '../../../src/runtime/embedded/store/history-moved.ts';
+import { isMoved, markMoved } from '../../../src/runtime/embedded/store/history/history-moved.ts';
 import { cli, expectVerified, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
 import { joined, Switch, Vote } from '../../features/fleet/mesh/meshes.ts';
 import { embeddedPlace } from '../../features/fleet/places.ts';

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { groupByIncarnation } from '../../../src/runtime/embedded/store/journal.ts';
+import { groupByIncarnation } from '../../../src/runtime/embedded/store/history/journal.ts';
 import { PostgresHistory } from '../../../src/runtime/postgres/history.ts';
 import { indexHistory } from '../../../src/runtime/postgres/history-index.ts';
 import { inSnapshot, journalIn, WHOLE_LOG } from '../../../src/runtime/postgres/history-rows.ts';

@@ -20,8 +20,8 @@ import {
 import { MerkleRange } from '../../../src/core/structures/index.ts';
 import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts';
 import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
-import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/ledger-origin.ts';
-import { Segments, SegmentWriter, storedEntries } from '../../../src/runtime/embedded/store/segment.ts';
+import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/ledger/ledger-origin.ts';
+import { Segments, SegmentWriter, storedEntries } from '../../../src/runtime/embedded/store/ledger/segment.ts';
 
 const primitives = nodeCrypto(() => new Uint8Array(32));
 const OWNER = { realm: 'test', host: '0123456789ab' };

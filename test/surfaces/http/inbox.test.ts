@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { haltsIn, operatorKey } from '../../../src/platform/index.ts';
-import { CachedSource } from '../../../src/surfaces/http/routes/inbox-sources.ts';
+import { CachedSource } from '../../../src/surfaces/http/routes/inbox/inbox-sources.ts';
 import { type Api, startApi } from './fixture.ts';
 import { disputedMemory, itemsOf, ledgerOf, letterPath, MARKUP, Order, till } from './inbox-fixture.ts';
 

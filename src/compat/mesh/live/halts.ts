@@ -2,7 +2,7 @@
  * Applies the orders in the shared halt file to a running mesh. For each order, it freezes the scope, interrupts the agents that
  * are running, and acknowledges the order. An acknowledgement lists what was stopped by name, such as `agent/812`.
  */
-import { abortsWork } from '../../../core/protocol/halt-levels.ts';
+import { abortsWork } from '../../../core/protocol/halts/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import { type HaltWatch, watchHalts } from '../../../runtime/embedded/index.ts';

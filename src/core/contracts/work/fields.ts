@@ -1,5 +1,5 @@
 /** Field schemas that a run's specifications (`specs.ts`) and messages (`intents.ts`) share. */
-import { Type } from '../../protocol/schema.ts';
+import { Type } from '../../protocol/schemas/schema.ts';
 
 export const Sha = Type.String({ pattern: '^[0-9a-f]{40}([0-9a-f]{24})?$' });
 export const Name = Type.String({ minLength: 1, maxLength: 200 });

@@ -4,8 +4,8 @@
  */
 import type { Static } from 'typebox';
 import type { Contract } from '../../protocol/index.ts';
-import { builtInContract } from '../../protocol/contract.ts';
-import { Type } from '../../protocol/schema.ts';
+import { builtInContract } from '../../protocol/schemas/contract.ts';
+import { Type } from '../../protocol/schemas/schema.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { Standings } from './reputation.ts';
 import { Limits, RunSpec, TaskSpec } from './specs.ts';

@@ -3,7 +3,7 @@
  * integers.
  */
 import type { Static } from 'typebox';
-import { Type } from '../../protocol/schema.ts';
+import { Type } from '../../protocol/schemas/schema.ts';
 import { closed, Count, Name } from './fields.ts';
 
 /** A label that the user chooses, such as `typescript` or `db/migrations`. Lower case, and compared exactly. */

@@ -1,7 +1,7 @@
 /** How a run chooses the agent for each attempt, and the recorded reason for a choice. */
 import type { Static } from 'typebox';
-import { Type } from '../../protocol/schema.ts';
-import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/run-options.ts';
+import { Type } from '../../protocol/schemas/schema.ts';
+import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/runs/run-options.ts';
 import { closed, Name } from './fields.ts';
 
 export type { RoutingStrategy };

@@ -5,7 +5,7 @@
  * currency unit), and durations in ms.
  */
 import type { Static, TLiteral } from 'typebox';
-import { Type } from '../../protocol/schema.ts';
+import { Type } from '../../protocol/schemas/schema.ts';
 import {
   AGENT_FORMATS,
   type AgentFormat,
@@ -13,7 +13,7 @@ import {
   type FlagKind,
   REVIEW_KINDS,
   type ReviewKind,
-} from '../../protocol/run-options.ts';
+} from '../../protocol/runs/run-options.ts';
 import type { EarlierWork } from './evidence.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';

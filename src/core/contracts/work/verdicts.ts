@@ -1,6 +1,6 @@
 /** Check results, and the reasons to reject a change or to hold it for review. */
 import type { BlobRef } from '../../ports/index.ts';
-import type { ReviewKind } from '../../protocol/run-options.ts';
+import type { ReviewKind } from '../../protocol/runs/run-options.ts';
 
 export type TestState = 'pass' | 'fail' | 'skip';
 

@@ -8,8 +8,8 @@
  * constraints. This is the normal form of Habib et al., 2021, except that nested schemas are normalized only when they are
  * needed.
  */
-import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../json-schema.ts';
-import { validatorLibrary } from '../schema.ts';
+import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../schemas/json-schema.ts';
+import { validatorLibrary } from '../schemas/schema.ts';
 
 /**
  * A subschema, and in `of` the whole schema document (bundle) that resolves its references. A list of parts means that all of

@@ -14,7 +14,7 @@
  * `stringsIncluded(languages, null)` answers `yes` if no string is in all the languages.
  */
 import { canonicalJson } from '../../kernel/index.ts';
-import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
+import { isSchemaObject, type JsonSchema, type SchemaObject } from '../schemas/json-schema.ts';
 import {
   type ArrayClause,
   baseSchema,

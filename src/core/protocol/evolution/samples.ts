@@ -11,7 +11,7 @@
  * `stringsIncluded(a, b)` serves to find strings. Its answer `no` has an `example` that matches all the patterns `a` but not `b`,
  * which may be null.
  */
-import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
+import { isSchemaObject, type JsonSchema, type SchemaObject } from '../schemas/json-schema.ts';
 import {
   type ArrayClause,
   type Clause,

@@ -4,8 +4,8 @@
  */
 import { ClosedError } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/flow.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
-import { acceptSendOptions } from '../../flow/send-options.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { acceptSendOptions } from '../../flow/client/send-options.ts';
 import type { ConnectClusterOptions } from '../cluster/client.ts';
 import { readRecord } from '../cluster/node-record.ts';
 import { exchangeInHome, FleetConnection } from '../client/connection.ts';

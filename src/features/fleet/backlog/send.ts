@@ -4,11 +4,11 @@
  */
 import { boundedKey, getField, InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { acceptInput } from '../../flow/client.ts';
-import type { Input } from '../../flow/input.ts';
+import { acceptInput } from '../../flow/client/client.ts';
+import type { Input } from '../../flow/client/input.ts';
 import { namedUser } from '../../flow/core/index.ts';
 import type { Receipt, SendOptions } from '../../flow/index.ts';
-import { newId } from '../../flow/real-time.ts';
+import { newId } from '../../flow/client/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { userFields } from '../users/methods.ts';
 import { isGeneratedId } from './generated-id.ts';

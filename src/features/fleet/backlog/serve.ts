@@ -1,9 +1,9 @@
 /** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
-import { WaitingSends } from '../../flow/admission.ts';
-import type { Input } from '../../flow/input.ts';
+import { WaitingSends } from '../../flow/client/admission.ts';
+import type { Input } from '../../flow/client/input.ts';
 import type { Receipt } from '../../flow/index.ts';
-import type { MessageAccess } from '../../flow/message-access.ts';
-import { userOfInput } from '../../flow/user-addresses.ts';
+import type { MessageAccess } from '../../flow/client/message-access.ts';
+import { userOfInput } from '../../flow/client/user-addresses.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';

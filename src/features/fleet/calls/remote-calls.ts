@@ -7,7 +7,7 @@ import { CALL_AGENT } from '../../flow/core/plan.ts';
 import { agent } from '../../flow/open.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
-import { withWork } from '../../flow/work-ids.ts';
+import { withWork } from '../../flow/execution/work-ids.ts';
 
 /** How long a shard may take to answer. */
 export const REMOTE_CALL_MS: number = 24 * 3_600_000;

@@ -4,12 +4,12 @@
  */
 import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
-import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
+import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
 import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
-import type { MessageAccess } from '../../flow/message-access.ts';
-import { pickDeliveryOptions } from '../../flow/send-options.ts';
-import { decodeValue } from '../../flow/values.ts';
+import type { MessageAccess } from '../../flow/client/message-access.ts';
+import { pickDeliveryOptions } from '../../flow/client/send-options.ts';
+import { decodeValue } from '../../flow/storage/values.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
@@ -120,7 +120,7 @@ export class CommandServer {
       case 'result':
         return flow.result(request.id, { signal: untilAnswered() });
       case 'answer':
-        return (await import('../mesh/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
+        return (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
       case 'signal':
         if (request.name.startsWith(ANSWER_PREFIX))
           throw new SkeinError('denied', "a person's answer cannot be sent as a signal: answer in the console's inbox");

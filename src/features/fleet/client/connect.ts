@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
-import type { ApprovalRequest } from '../../flow/approval-store.ts';
+import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
-import { type MessageMethods, messageMethods } from '../../flow/message-methods.ts';
+import { type MessageMethods, messageMethods } from '../../flow/client/message-methods.ts';
 import {
   acceptSendOptions,
   aMessageId,
@@ -14,16 +14,16 @@ import {
   toSendOptions,
   calledId,
   warnOfConflict,
-} from '../../flow/send-options.ts';
-import { requireUser } from '../../flow/user-addresses.ts';
-import { userView } from '../../flow/user-view.ts';
-import { encodeValue } from '../../flow/values.ts';
+} from '../../flow/client/send-options.ts';
+import { requireUser } from '../../flow/client/user-addresses.ts';
+import { userView } from '../../flow/client/user-view.ts';
+import { encodeValue } from '../../flow/storage/values.ts';
 import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
 import type { FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from '../flags/control.ts';
 import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
-import { gatherThrough } from '../mesh/gather-client.ts';
-import type { ChoosingGather } from '../mesh/gather-method.ts';
+import { gatherThrough } from '../mesh/gather/gather-client.ts';
+import type { ChoosingGather } from '../mesh/gather/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
@@ -122,7 +122,7 @@ export function createFleetClient(
     name: connection.fleet.name,
     mesh: createMeshClient(connection),
     ...flagControl((request) => connection.request(request)),
-    ...messageMethods(access, async (file) => (await import('../../flow/signer.ts')).openSigner(file, home)),
+    ...messageMethods(access, async (file) => (await import('../../flow/approvals/signer.ts')).openSigner(file, home)),
     ...remoteUsers((request) => connection.request(request)),
     ...tokenMethods((request) => connection.request(request)),
     approvals: () => access.approvals(null),

@@ -13,7 +13,7 @@ import {
   StopToken,
   type StreamCursor,
   type StreamPage,
-} from '../../flow/message-access.ts';
+} from '../../flow/client/message-access.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 

@@ -15,17 +15,17 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../../core/kernel/index.ts';
-import type { AccessRequest } from '../../flow/message-access.ts';
-import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
+import type { AccessRequest } from '../../flow/client/message-access.ts';
+import type { OnBehalf, SendOptions } from '../../flow/client/send-options.ts';
 import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
-import type { AssignmentRequest, DelegateRequest } from '../mesh/delegation-wire.ts';
-import type { GatherWireRequest } from '../mesh/gather-wire.ts';
-import type { AnswerRequest } from '../mesh/person-answers.ts';
+import type { AssignmentRequest, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
+import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
+import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
 import type { UserRequest } from '../users/jobs.ts';
 import type { TokenRequest } from '../users/token-types.ts';
 
-export type { SignalState } from '../../flow/core/steps.ts';
+export type { SignalState } from '../../flow/core/handlers/steps.ts';
 
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;

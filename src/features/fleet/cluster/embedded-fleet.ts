@@ -6,8 +6,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import { isMoved } from '../../../runtime/embedded/store/history-moved.ts';
-import { readFlows } from '../../flow/inspect.ts';
+import { isMoved } from '../../../runtime/embedded/store/history/history-moved.ts';
+import { readFlows } from '../../flow/inspection/inspect.ts';
 import { partitionDirectory } from '../names.ts';
 
 export function refuseEmbeddedFleet(home: string, name: string): void {

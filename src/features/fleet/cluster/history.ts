@@ -8,8 +8,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import { pruneInRounds, pruneIntervalMs, type Retention } from '../../../runtime/embedded/store/retention.ts';
-import { readWitness } from '../../../runtime/embedded/store/witness.ts';
+import { pruneInRounds, pruneIntervalMs, type Retention } from '../../../runtime/embedded/store/pruning/retention.ts';
+import { readWitness } from '../../../runtime/embedded/store/ledger/witness.ts';
 import { type FleetStores, type LocatedHead, locatedHeads } from '../../../runtime/postgres/fleet-stores.ts';
 import { indexHistory } from '../../../runtime/postgres/history-index.ts';
 import { inSnapshot, type LedgerHead, readLedgerHead } from '../../../runtime/postgres/history-rows.ts';
@@ -22,7 +22,7 @@ import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witne
 import { clusterPartition } from '../inspect/cluster-source.ts';
 import { indexInBackground } from '../search/indexer.ts';
 import { watchEvictions } from './evicted-letters.ts';
-import { expireClaims } from './memory-claims.ts';
+import { expireClaims } from './memory/memory-claims.ts';
 import { everyNodeSupports } from './roster.ts';
 import { encryptStoredRows } from './security/encrypt-stored.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
-import type { NodeUpkeep } from '../../flow/meter.ts';
+import type { NodeUpkeep } from '../../flow/operations/meter.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { Partitions } from '../partition/start.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';

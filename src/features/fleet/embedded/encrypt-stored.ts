@@ -10,7 +10,7 @@ import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { encryptColumns, encryptFiles, STORE_COLUMNS } from '../io/encrypt-existing.ts';
 import { loadDataKey, markAllEncrypted } from '../../../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
-import { rebuildStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
+import { rebuildStore, withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { MEMORY_REALM } from '../../memory/location.ts';
 import { rekeyMemory } from '../../memory/maintenance.ts';
 import { pendingDirectory } from '../../memory/pending-learns.ts';

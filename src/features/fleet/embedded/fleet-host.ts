@@ -3,8 +3,8 @@
  * cursors, source positions and feature flags, and reports outputs, approvals and alerts as events.
  */
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
-import type { FlowClient } from '../../flow/client.ts';
-import { guarded } from '../../flow/description.ts';
+import type { FlowClient } from '../../flow/client/client.ts';
+import { guarded } from '../../flow/definition/description.ts';
 import type { Drained, DrainOptions, Flow } from '../../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../../flow/open.ts';
 import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';

@@ -12,7 +12,7 @@ import { backoffMs } from '../../../core/structures/retry.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
 import { namesIn } from '../../../runtime/embedded/paths.ts';
-import type { FlowClient } from '../../flow/client.ts';
+import type { FlowClient } from '../../flow/client/client.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { MEMORY_REALM } from '../../memory/location.ts';
 import type { NeedAnswer, Shard, ShardWork } from '../../shards/index.ts';

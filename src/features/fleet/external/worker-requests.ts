@@ -5,7 +5,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import { keepAwaited } from '../../flow/inference.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { DELIVERY_NAMES } from '../../flow/send-options.ts';
+import { DELIVERY_NAMES } from '../../flow/client/send-options.ts';
 import { requireContract } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';

@@ -4,7 +4,14 @@
 import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
 import { type FlowAgent, readOrderingKey } from '../../flow/core/index.ts';
 import { asFinal } from '../../flow/failures.ts';
-import { aFlag, aFlagName, flagValueRule, type FeatureFlag, type FlagValue, type ReadFlagOptions } from '../../flow/flag.ts';
+import {
+  aFlag,
+  aFlagName,
+  flagValueRule,
+  type FeatureFlag,
+  type FlagValue,
+  type ReadFlagOptions,
+} from '../../flow/definition/flag.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import type { FlagSetting } from '../core/index.ts';
 import type { FlagStore } from './store.ts';

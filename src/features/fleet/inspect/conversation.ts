@@ -7,7 +7,7 @@
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { CHUNK_TABLE, type StreamEntry } from '../../flow/core/index.ts';
-import { type ModelMessage, type ModelPart, modelParts } from '../../flow/model-messages.ts';
+import { type ModelMessage, type ModelPart, modelParts } from '../../flow/streams/model-messages.ts';
 import type { TimelineEvent } from './events.ts';
 import { joinPrompt, type PromptMessage } from './prompt-chain.ts';
 import { readTable } from './read-table.ts';

@@ -11,7 +11,7 @@
 import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';
-import { CALLBACK_STEP } from '../../flow/callbacks.ts';
+import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
 import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../../flow/core/index.ts';
 import {
   type EntryFact,

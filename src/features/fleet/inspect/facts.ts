@@ -13,10 +13,10 @@ import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type ActivityOutcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
-import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { commitWrites } from '../../../runtime/embedded/store/history-mentions.ts';
-import { ambiguousId } from '../../flow/chosen-ids.ts';
-import { idempotencyKeyForName } from '../../flow/client.ts';
+import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
+import { commitWrites } from '../../../runtime/embedded/store/history/history-mentions.ts';
+import { ambiguousId } from '../../flow/client/chosen-ids.ts';
+import { idempotencyKeyForName } from '../../flow/client/client.ts';
 import * as flow from '../../flow/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 

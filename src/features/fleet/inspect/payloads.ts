@@ -2,8 +2,8 @@
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { MentionsPage } from '../../../core/ports/history.ts';
 import { BLOB_FIELD, referencedBlob } from '../../../core/protocol/index.ts';
-import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { commitWrites } from '../../../runtime/embedded/store/history-mentions.ts';
+import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
+import { commitWrites } from '../../../runtime/embedded/store/history/history-mentions.ts';
 import { decodeMessageRecord, FLOW_ACTOR, PAYLOAD_TABLE } from '../../flow/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 import { withoutEncrypted } from './values.ts';

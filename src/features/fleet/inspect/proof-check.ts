@@ -13,10 +13,10 @@ import { decodeLedgerHeader, type LedgerHeader, ledgerLeafFromHash } from '../..
 import { checkInclusion } from '../../../core/structures/merkle.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
-import { readKeys, verifySignature } from '../../../runtime/embedded/store/host-key.ts';
-import { recordBlobRefs } from '../../../runtime/embedded/store/journal-check.ts';
-import { digestOfLeaves, hashPart } from '../../../runtime/embedded/store/journal-parts.ts';
-import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { readKeys, verifySignature } from '../../../runtime/embedded/store/ledger/host-key.ts';
+import { recordBlobRefs } from '../../../runtime/embedded/store/history/journal-check.ts';
+import { digestOfLeaves, hashPart } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import type { EntryProof } from '../../../runtime/embedded/store/ledger/proof.ts';
 import { SignatureError } from '../keys/verify.ts';
 import { type SectorReport, signedBytes, type SignedReport } from '../mesh/sector-report.ts';
 import { MESSAGE_PROOF, type MessageProof } from './proof.ts';

@@ -4,10 +4,10 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { isOutgoing } from '../../../runtime/embedded/store/journal.ts';
+import { isOutgoing } from '../../../runtime/embedded/store/history/journal.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
-import { type JournalRow, journalRows } from '../../../runtime/embedded/store/journal-rows.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import { type JournalRow, journalRows } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { addCommits, emptyProof, type MessageProof } from './proof.ts';
 import { embeddedPartition } from './source.ts';

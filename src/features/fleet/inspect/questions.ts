@@ -2,7 +2,7 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import * as flow from '../../flow/core/index.ts';
-import { loadPayload } from '../../flow/payloads.ts';
+import { loadPayload } from '../../flow/storage/payloads.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 

@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import { type DeadLetter, findFutileRetry } from '../../../core/contracts/host.ts';
 import { FLOW_ACTOR, StepLog } from '../../flow/core/index.ts';
-import { readSteps, type RecordReader } from '../../flow/open-messages.ts';
+import { readSteps, type RecordReader } from '../../flow/inspection/open-messages.ts';
 import type { FleetSource } from './source.ts';
 
 export interface RetryPlan {

@@ -1,10 +1,10 @@
 /** Reads what a fleet or flow has spent on a range of days. It reads only the records of those days. */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import type * as flow from '../../flow/core/index.ts';
-import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/budgets.ts';
+import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/limits/budgets.ts';
 import { FLOW_ACTOR, WHOLE } from '../../flow/core/plan.ts';
-import { SAMPLE_TABLE } from '../../flow/core/series.ts';
-import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE, dayPrefix } from '../../flow/core/spending.ts';
+import { SAMPLE_TABLE } from '../../flow/core/reports/series.ts';
+import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE, dayPrefix } from '../../flow/core/limits/spending.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 

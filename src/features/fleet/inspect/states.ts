@@ -1,8 +1,8 @@
 /** Reads the committed states of a fleet's agent (one for each ordering key), and the instances of its shards, from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
-import { decodeValue } from '../../flow/values.ts';
+import { decodeValue } from '../../flow/storage/values.ts';
 import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
-import { readState } from '../../flow/state-text.ts';
+import { readState } from '../../flow/storage/state-text.ts';
 import type { PoolRecord } from '../shards/instance-types.ts';
 import type { FleetSource } from './source.ts';
 

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
-import { fromHistory } from '../../../runtime/embedded/store/history.ts';
+import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
 import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';
 import { Facts } from './facts.ts';

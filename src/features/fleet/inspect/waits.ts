@@ -11,7 +11,7 @@
 import { displayName } from '../../../platform/host-address.ts';
 import { operationName } from '../../../core/structures/plain-names.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../../../core/protocol/halts/halt-levels.ts';
 import type { HaltRow } from '../../../platform/halt/types.ts';
 import * as flow from '../../flow/core/index.ts';
 import type { FleetOverview } from './overview.ts';

@@ -3,7 +3,7 @@
  * Those that are ready together share a signature. It needs only web-standard APIs.
  */
 import { canonicalJson } from '../../../core/kernel/canonical.ts';
-import type { AskLine, ClientLine, NodeLine } from '../mesh/member-lines.ts';
+import type { AskLine, ClientLine, NodeLine } from '../mesh/members/member-lines.ts';
 import type { MemberKey } from './member-key.ts';
 import { saltedHash, type SigningKey } from './signing-key.ts';
 import type { SigningContext } from './statement.ts';

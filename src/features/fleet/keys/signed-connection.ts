@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
-import { type AskLine, type KeyLine, nameTakenMessage, type NodeLine, type SignedLine } from '../mesh/member-lines.ts';
+import { type AskLine, type KeyLine, nameTakenMessage, type NodeLine, type SignedLine } from '../mesh/members/member-lines.ts';
 import type { Enrolment } from './key-rows.ts';
 import type { KeyRefusal } from './key-state.ts';
 import type { KeyHolder, SectorKeys } from './sector-keys.ts';

@@ -1,7 +1,7 @@
 /** Validates the statements of members and external agents, and verifies their signatures. Does no I/O. */
 import { hash, randomUUID } from 'node:crypto';
 import { canonicalJson, checkOptions, errorMessage, is, type OptionRule, type OptionRules } from '../../../core/kernel/index.ts';
-import { verifySignature } from '../../../runtime/embedded/store/host-key.ts';
+import { verifySignature } from '../../../runtime/embedded/store/ledger/host-key.ts';
 import { ROTATIONS_MAX, type SignedStatement, type SigningContext, type Statement, STATEMENT_PREFIX } from './statement.ts';
 
 /** A key has exactly one spelling, so that a revoked key cannot return under another. */

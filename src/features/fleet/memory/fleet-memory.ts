@@ -13,12 +13,12 @@ import { MemoryRefused } from '../../memory/errors.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { MEMORY_REALM } from '../../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
-import type { AgentCalls } from '../mesh/gather-agents.ts';
+import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { fleetHaltScopes, memoryHost } from '../names.ts';
 import { type Caller, MEMORY_AGENT, type RecallStore } from './context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
-import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
+import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import type { UserMemory } from '../users/node-data.ts';
 
 /** Memory options for a process that only reads or erases, and so needs no models. */

@@ -1,7 +1,7 @@
 /** Finds and erases the memories of a message's end user, for the extraction of facts. Both functions run inside a step. */
 import type { memory } from '../../../core/contracts/index.ts';
-import { userScopeFor } from '../../memory/core/access.ts';
-import { byPriority, isCurrent, withHistory } from '../../memory/user-facts.ts';
+import { userScopeFor } from '../../memory/core/sharing/access.ts';
+import { byPriority, isCurrent, withHistory } from '../../memory/users/user-facts.ts';
 import type { Caller, RecallStore } from './recall-store.ts';
 
 const PAGE = 100;

@@ -12,10 +12,10 @@ import type { Charge } from '../../flow/core/index.ts';
 import { MESH_AGENT } from '../../flow/core/plan.ts';
 import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
-import type { AgentCalls } from './gather-agents.ts';
+import type { AgentCalls } from './gather/gather-agents.ts';
 import { Cleanups } from './cleanups.ts';
 import { type MemberReplies, type ReportPlace, storeReport } from './sector-report.ts';
-import { type SpendBatch, SpendReports } from './spend-reports.ts';
+import { type SpendBatch, SpendReports } from './members/spend-reports.ts';
 import type { ActResult } from './types.ts';
 
 export class MeshAccounts {

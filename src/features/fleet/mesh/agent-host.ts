@@ -6,10 +6,10 @@
  * the agent's functions.
  */
 import { randomUUID } from 'node:crypto';
-import type { Acting } from '../../flow/actions.ts';
+import type { Acting } from '../../flow/definition/actions.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { Driver } from './driver.ts';
-import { AGENT_LABEL } from './member-info.ts';
+import { AGENT_LABEL } from './members/member-info.ts';
 import { ActionRunner } from './action-runner.ts';
 import type { Sector } from './sector.ts';
 

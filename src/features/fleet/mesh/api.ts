@@ -5,14 +5,14 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { anAction } from '../../flow/member-rules.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
+import { anAction } from '../../flow/definition/member-rules.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';
 import type { CascadeListing, PhaseFields } from './cascade.ts';
-import type { ChoosingGather } from './gather-method.ts';
-import { aContractType } from './member-lines.ts';
+import type { ChoosingGather } from './gather/gather-method.ts';
+import { aContractType } from './members/member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 

@@ -12,7 +12,7 @@ import { operationCaller } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { CurrentValue, CurrentValues } from './current-values.ts';
 import type { MemberGuard } from './guard.ts';
-import { AGENT_LABEL } from './member-info.ts';
+import { AGENT_LABEL } from './members/member-info.ts';
 import type { ActResult } from './types.ts';
 
 /** Members that join within this time share a delivery. */

@@ -9,11 +9,11 @@ import { type Json, errorMessage, formatDuration } from '../../../core/kernel/in
 import { hostAddress, hostId } from '../../../platform/host-address.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
 import { openActiveGate } from '../../../platform/policy/policy.ts';
-import { withAncestors } from '../../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../../core/protocol/halts/halt-order.ts';
 import { LEASE_LIFE } from '../../../core/protocol/index.ts';
 import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
-import { fleetRestriction } from '../../flow/approval-setup.ts';
-import { FLOW_REALM } from '../../flow/inspect.ts';
+import { fleetRestriction } from '../../flow/approvals/approval-setup.ts';
+import { FLOW_REALM } from '../../flow/inspection/inspect.ts';
 import { agentAddress, operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 

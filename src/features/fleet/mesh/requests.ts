@@ -10,9 +10,9 @@ import {
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActRequest, EnrolledSelection, MemberScope } from '../../mesh/core/index.ts';
-import type { DelegateRequest } from './delegation-wire.ts';
-import type { ChoosingGather } from './gather-method.ts';
-import { anyLabels } from './member-lines.ts';
+import type { DelegateRequest } from './gather/delegation-wire.ts';
+import type { ChoosingGather } from './gather/gather-method.ts';
+import { anyLabels } from './members/member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions } from './types.ts';
 
 /**

@@ -6,7 +6,7 @@ import type { Frame, RemotePath } from '../../mesh/core/index.ts';
 import type { KeyHolder, SectorKeys } from '../keys/sector-keys.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
-import type { SpendBatch, SpendReports } from './spend-reports.ts';
+import type { SpendBatch, SpendReports } from './members/spend-reports.ts';
 
 export interface Sector {
   readonly clock: MeshClock;

@@ -14,17 +14,17 @@ import {
   errorMessage,
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { meshFromTransport } from './api.ts';
 import type { MeshRequest } from './requests.ts';
-import type { AssignmentRequest, DelegateRequest } from './delegation-wire.ts';
-import type { Delegations } from './delegations.ts';
-import { FleetGathers, type FleetGathersOptions } from './gather.ts';
-import type { GatherWireRequest } from './gather-wire.ts';
-import { writeLine } from './lines.ts';
+import type { AssignmentRequest, DelegateRequest } from './gather/delegation-wire.ts';
+import type { Delegations } from './gather/delegations.ts';
+import { FleetGathers, type FleetGathersOptions } from './gather/gather.ts';
+import type { GatherWireRequest } from './gather/gather-wire.ts';
+import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
-import { listenForMembers } from './socket.ts';
+import { listenForMembers } from './members/socket.ts';
 import type { ActOptions, FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
@@ -244,7 +244,7 @@ export class MeshService implements HandlerMesh {
   }
 
   #openDelegations(): Promise<Delegations> {
-    return (this.#delegations ??= import('./delegations.ts').then(
+    return (this.#delegations ??= import('./gather/delegations.ts').then(
       ({ Delegations }) =>
         new Delegations({
           gathers: this.#gathers,

@@ -18,16 +18,16 @@ import {
 } from '../../../core/kernel/index.ts';
 import type { GatherChoice, GatherFailure, GatherResult } from '../../../platform/gather-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import { Ask, Broadcast } from '../../flow/member-rules.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
+import { Ask, Broadcast } from '../../flow/definition/member-rules.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
 import { TASK_PREFIX } from '../names.ts';
 import { runJob } from '../users/jobs.ts';
 import { ACT_RULES, findAway, pickScope, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
-import { isChosen, memberKey, noMemberError } from './gather-choice.ts';
-import { byName } from './member-info.ts';
+import { isChosen, memberKey, noMemberError } from './gather/gather-choice.ts';
+import { byName } from './members/member-info.ts';
 import type { ActResult, MeshMember } from './types.ts';
 import type {
   MemberFailure,

@@ -3,15 +3,15 @@
  * than once.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Input } from '../../flow/input.ts';
+import type { Input } from '../../flow/client/input.ts';
 import type { Advance, TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
-import type { AccessRequest } from '../../flow/message-access.ts';
+import type { AccessRequest } from '../../flow/client/message-access.ts';
 import type { FlagChange, PositionChange } from '../core/index.ts';
 import type { JobRequest } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
-import type { Charge } from '../../flow/core/budgets.ts';
+import type { Charge } from '../../flow/core/limits/budgets.ts';
 
 /** The size limit for the list in a request or an answer. A single larger element is sent alone. */
 export const BATCH_CHARS_MAX = 500_000;

@@ -18,9 +18,9 @@ import {
   MessageFailedError,
 } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
-import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
-import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client.ts';
+import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
+import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
+import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client/client.ts';
 import {
   FLOW_ACTOR,
   type FlowAgent,
@@ -33,14 +33,14 @@ import {
   stateOwner,
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
-import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
-import { aName } from '../../flow/operations.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
-import { newId, resultWithin } from '../../flow/real-time.ts';
-import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../../flow/send-options.ts';
-import { openSigner } from '../../flow/signer.ts';
-import { notUpgraded } from '../../flow/user-addresses.ts';
-import { encodeValue } from '../../flow/values.ts';
+import { messageMethods, withMessageId } from '../../flow/client/message-methods.ts';
+import { aName } from '../../flow/operations/operations.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { newId, resultWithin } from '../../flow/client/real-time.ts';
+import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../../flow/client/send-options.ts';
+import { openSigner } from '../../flow/approvals/signer.ts';
+import { notUpgraded } from '../../flow/client/user-addresses.ts';
+import { encodeValue } from '../../flow/storage/values.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { type ClusterAccess, clusterAccess } from './access.ts';
@@ -49,7 +49,7 @@ import type { PartitionRequest } from './requests.ts';
 import { ResultPoller } from './result-poller.ts';
 import { type ClaimKeys, partitionOfInput, Sender } from './sender.ts';
 import { mergeStatus } from './status.ts';
-import type { AgentCalls } from '../mesh/gather-agents.ts';
+import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 
 const OUTPUTS_LIMIT = 100;
 

@@ -22,9 +22,9 @@ import {
   hashToPartition,
 } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
-import { type WaitingSend, WaitingSends } from '../../flow/admission.ts';
-import { idempotencyKeyForName } from '../../flow/client.ts';
-import { userOfInput } from '../../flow/user-addresses.ts';
+import { type WaitingSend, WaitingSends } from '../../flow/client/admission.ts';
+import { idempotencyKeyForName } from '../../flow/client/client.ts';
+import { userOfInput } from '../../flow/client/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
 import { takeBatch, type PartitionReply, type SentInput } from './requests.ts';

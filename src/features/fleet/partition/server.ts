@@ -7,7 +7,7 @@ import { flow as contracts } from '../../../core/contracts/index.ts';
 import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
-import type { FlowClient } from '../../flow/client.ts';
+import type { FlowClient } from '../../flow/client/client.ts';
 import {
   AdvanceIntent,
   FLOW_ACTOR,
@@ -20,8 +20,8 @@ import {
 } from '../../flow/core/index.ts';
 import { PARTS_MAX } from '../../flow/core/state.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
-import { readState } from '../../flow/state-text.ts';
-import { decodeValue } from '../../flow/values.ts';
+import { readState } from '../../flow/storage/state-text.ts';
+import { decodeValue } from '../../flow/storage/values.ts';
 import { localMessageAccess } from '../../flow/open.ts';
 import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';

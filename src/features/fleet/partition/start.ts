@@ -22,7 +22,7 @@ import { runTimetable } from '../schedules/schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardProbe } from '../types.ts';
 import type { PartitionMemory } from '../memory/uncommitted-learns.ts';
-import type { FlowInternals } from '../../flow/description.ts';
+import type { FlowInternals } from '../../flow/definition/description.ts';
 import { runJob } from '../users/jobs.ts';
 import { askRemoteFleet } from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';

@@ -6,7 +6,7 @@ import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kern
 import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
 import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
-import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/join-options.ts';
+import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/members/join-options.ts';
 import { CommitLog } from './commit-log.ts';
 import { NodeConnection } from './session.ts';
 import { PendingSpend } from './pending-spend.ts';

@@ -3,7 +3,7 @@
  * the monotonic clock, because the wall clock may be wrong or jump.
  */
 import { ClockBound, DRIFT_PPM } from '../../mesh/core/clock-bound.ts';
-import type { NodeLine, PingLine } from '../mesh/member-lines.ts';
+import type { NodeLine, PingLine } from '../mesh/members/member-lines.ts';
 
 export class LeaseClock {
   /** The number of pongs so far. */

@@ -1,8 +1,8 @@
 /** Keeps what a remote member reports with `ctx.spend` until a node confirms it, also across connections. */
 import { InvalidDataError } from '../../../core/kernel/errors.ts';
 import { checkOptions, is } from '../../../core/kernel/options.ts';
-import type { SpendReport } from '../../flow/context.ts';
-import type { SpendLine } from '../mesh/member-lines.ts';
+import type { SpendReport } from '../../flow/definition/context.ts';
+import type { SpendLine } from '../mesh/members/member-lines.ts';
 
 /** A quarter of what a node allows to be unconfirmed. */
 const IN_FLIGHT_MAX = 256;

@@ -4,7 +4,7 @@
  */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { LineSigner } from '../keys/line-signer.ts';
-import type { ClientLine, NodeLine } from '../mesh/member-lines.ts';
+import type { ClientLine, NodeLine } from '../mesh/members/member-lines.ts';
 import { LeaseClock } from './lease.ts';
 import { contractType, type MemberState, Work } from './work.ts';
 

@@ -1,8 +1,8 @@
 /** The public types of `connectMember`. */
 import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
-import type { ActionContext } from '../../flow/actions.ts';
+import type { ActionContext } from '../../flow/definition/actions.ts';
 import type { KeyStorage } from '../keys/key-storage.ts';
-import type { AnswerContext, JoinedMesh } from '../mesh/join-types.ts';
+import type { AnswerContext, JoinedMesh } from '../mesh/members/join-types.ts';
 
 /** A contract, or only its type, such as `edge.intent.switch.v1`. With a type, the member does not validate payloads. */
 export type MemberContract = Contract | string;

@@ -2,10 +2,10 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
 import { CancelledError, errorMessage, PayloadTooLargeError } from '../../../core/kernel/errors.ts';
-import type { ActionContext } from '../../flow/actions.ts';
+import type { ActionContext } from '../../flow/definition/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
-import type { AnswerContext } from '../mesh/join-types.ts';
-import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
+import type { AnswerContext } from '../mesh/members/join-types.ts';
+import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/members/member-lines.ts';
 import { type CommitLog, type Execution, repeatMessage } from './commit-log.ts';
 import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
 import type { LeaseClock } from './lease.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../flow/core/index.ts';
 import { threadOwner, type ThreadPlace, threadPrefix } from '../../flow/core/threads.ts';
 import { scanRecords } from '../users/user-data.ts';
-import { readState } from '../../flow/state-text.ts';
+import { readState } from '../../flow/storage/state-text.ts';
 import { getField, isId } from '../../../core/kernel/index.ts';
 
 /** Yields the keys of a thread's views in `VIEW_TABLE`. */

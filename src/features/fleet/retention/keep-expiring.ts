@@ -1,7 +1,7 @@
 /** Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs and spending, idle states, and entries of the user index. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { pruneIntervalMs } from '../../../runtime/embedded/store/retention.ts';
+import { pruneIntervalMs } from '../../../runtime/embedded/store/pruning/retention.ts';
 import { FLOW_ACTOR, SWEPT_KEY, USER_TABLE } from '../../flow/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { expireIdleStates } from './idle-states.ts';

@@ -9,8 +9,8 @@
 import { randomUUID } from 'node:crypto';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { hashIndexKey } from '../../../runtime/embedded/store/history-index.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { hashIndexKey } from '../../../runtime/embedded/store/history/history-index.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { FLOW_ACTOR, hashStateOwner, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
 import { MESSAGE_TABLES } from '../users/tables.ts';

@@ -8,8 +8,8 @@ import { InvalidOptionError, is, type OptionRule } from '../../../core/kernel/in
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { agent } from '../../flow/open.ts';
 import type { Agent } from '../../flow/index.ts';
-import { acceptPayload } from '../../flow/payloads.ts';
-import { deriveWorkId, withWork } from '../../flow/work-ids.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { deriveWorkId, withWork } from '../../flow/execution/work-ids.ts';
 
 /** A tick that is less late than this is sent regardless of `catchUp`. */
 const ON_TIME_MS = 60_000;

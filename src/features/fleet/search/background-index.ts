@@ -4,7 +4,7 @@
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { readLedgerLength } from '../../../runtime/embedded/store/retention.ts';
+import { readLedgerLength } from '../../../runtime/embedded/store/pruning/retention.ts';
 
 const POLL_MS = 2000;
 /** With fewer new ledger entries than this, a search catches up by itself in about the time that a thread takes to start. */

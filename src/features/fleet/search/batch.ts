@@ -12,7 +12,7 @@ import {
   type IndexRow,
   OPEN_POSITION,
   POSITIONS_PER_MS,
-} from '../../../runtime/embedded/store/search-tables.ts';
+} from '../../../runtime/embedded/store/search/search-tables.ts';
 import { isFinal, isListed } from '../inspect/rows.ts';
 import type { MessageCommit } from './commits.ts';
 import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, indexTerms } from './entry.ts';

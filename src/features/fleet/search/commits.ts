@@ -2,12 +2,12 @@
  * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
  * journals of every release, and does no I/O.
  */
-import { orderingKeyOfLane } from '../../flow/core/layout.ts';
+import { orderingKeyOfLane } from '../../flow/core/partitions/layout.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { type Json, errorMessage, splitScopedKey } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
-import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/journal-rows.ts';
+import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
 import {
   type EndedView,

@@ -1,8 +1,8 @@
 /** Opens the message indexes of a fleet's partitions for one search, and brings them up to date. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoreError } from '../../../core/ports/store.ts';
-import { searchInMemory } from '../../../runtime/embedded/store/search-file.ts';
-import { type IndexQuery, OPEN_POSITION, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
+import { searchInMemory } from '../../../runtime/embedded/store/search/search-file.ts';
+import { type IndexQuery, OPEN_POSITION, type SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { type IndexedRow, parseRow } from './batch.ts';
 import { hashTerm, TERMS } from './entry.ts';

@@ -4,7 +4,7 @@
  * completed handler, `gave_up` marks a failed one, and `took` is the input's type.
  */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
-import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
+import type { SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
 import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { IndexBatch } from './batch.ts';

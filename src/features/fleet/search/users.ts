@@ -2,7 +2,7 @@
  * Lists a fleet's end users from its message search index, so that erasure and pruning cover the list. A user is listed at the
  * position of their first message in a search, and so a cursor never contains a user's id.
  */
-import { OPEN_POSITION } from '../../../runtime/embedded/store/search-tables.ts';
+import { OPEN_POSITION } from '../../../runtime/embedded/store/search/search-tables.ts';
 import type { FleetSource } from '../inspect/source.ts';
 import { TERMS } from './entry.ts';
 import { findMessages, type FoundMessage, type MessagePosition, type SearchOptions } from './messages.ts';

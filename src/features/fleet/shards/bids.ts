@@ -8,7 +8,7 @@
  * - With the `kind` `replica`, it is a standby for other shards.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { FlagValue } from '../../flow/flag.ts';
+import type { FlagValue } from '../../flow/definition/flag.ts';
 import { type FlowMessage, readLabel } from '../../flow/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
 import type { Conditions } from './survey.ts';

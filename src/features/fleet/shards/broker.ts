@@ -6,7 +6,7 @@
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
 import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
-import type { AddressedContract } from '../../flow/operations.ts';
+import type { AddressedContract } from '../../flow/operations/operations.ts';
 import { defaultRolloutKey, resolveFlagValue } from '../flags/read.ts';
 import type { FleetServices } from '../types.ts';
 import { collectBids, type BiddingRound } from './bids.ts';

@@ -8,7 +8,7 @@
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
-import { aFlag } from '../../flow/flag.ts';
+import { aFlag } from '../../flow/definition/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';

@@ -5,8 +5,8 @@
 import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { isStopWord } from '../../../core/structures/stop-words.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
-import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
-import { FactPeriods } from '../../memory/core/fact-periods.ts';
+import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
+import { FactPeriods } from '../../memory/core/entries/fact-periods.ts';
 
 const LIMIT = 10;
 

@@ -8,10 +8,10 @@
  */
 import { types } from 'node:util';
 import { capturedValues, isInspectorAvailable } from '../../flow/inference.ts';
-import type { AgentContext } from '../../flow/context.ts';
+import type { AgentContext } from '../../flow/definition/context.ts';
 import { isSystemAgent } from '../../flow/core/index.ts';
-import type { StartedOperation } from '../../flow/execution-types.ts';
-import { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from '../../flow/replay-check.ts';
+import type { StartedOperation } from '../../flow/execution/execution-types.ts';
+import { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from '../../flow/execution/replay-check.ts';
 import { type SourceLocation, sourceText, withLocator } from '../../flow/source-location.ts';
 
 /** Reading variables is slow, so each seed samples the first steps and replays of each step function in the source. */

@@ -2,7 +2,7 @@
 import type { ConnectorMonitor, ConnectorStatus } from '../monitoring/vitals.ts';
 import { Measurement } from '../monitoring/measurement.ts';
 import { connectorName, placeOf } from '../names.ts';
-import type { ConnectionContext } from './transfer.ts';
+import type { ConnectionContext } from './connection-context.ts';
 import type { Source } from './types.ts';
 
 type Identity = Pick<ConnectorStatus, 'name' | 'role' | 'topic'>;

@@ -1,7 +1,7 @@
 /** Decides how a Kafka sink maps keys to partitions, and remembers it: another mapping would move keys that have records. */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CURSOR_ACTOR } from '../core/index.ts';
-import type { ConnectionContext } from './transfer.ts';
+import type { ConnectionContext } from './connection-context.ts';
 import type { KafkaSink, Partitioner } from './types.ts';
 
 /** Call it before the sink's cursor is created. A cursor without a stored choice is that of a sink of Skein 0.3.0. */

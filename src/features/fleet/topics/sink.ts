@@ -16,7 +16,7 @@ import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
 import { RefusedOutput, type RefusedOutputData } from './refused-output.ts';
-import type { ConnectionContext } from './transfer.ts';
+import type { ConnectionContext } from './connection-context.ts';
 import type { Partitioner, Publish, TopicConnection, Sink, SinkRecord } from './types.ts';
 
 /** A sink, across its connections. */

@@ -1,6 +1,6 @@
 /** What the adapter of a source gets from the fleet. */
 import type { Position, Positions } from './positions.ts';
-import type { ConnectionContext } from './transfer.ts';
+import type { ConnectionContext } from './connection-context.ts';
 import type { ReportGap, TopicRecord } from './types.ts';
 
 /** One connection of a source, as its adapter sees it. */

@@ -15,7 +15,7 @@ import { Connector, identify, monitorConnectors } from './connector.ts';
 import { loadKafka } from './kafka.ts';
 import { SinkRunner } from './sink.ts';
 import { SourceRunner } from './source.ts';
-import type { ConnectionContext } from './transfer.ts';
+import type { ConnectionContext } from './connection-context.ts';
 
 const POLL_MS = 250;
 const RETRY_MS_MAX = 5_000;

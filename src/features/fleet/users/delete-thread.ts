@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import { errorMessage, getField, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { TOOL_AGENT } from '../../flow/core/approvals.ts';
 import {
   decodeMessageRecord,
@@ -23,8 +23,8 @@ import {
   USER_TABLE,
   userPrefix,
 } from '../../flow/core/index.ts';
-import type { ThreadDeletion } from '../../flow/thread-queries.ts';
-import { readState } from '../../flow/state-text.ts';
+import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
+import { readState } from '../../flow/storage/state-text.ts';
 import { noteId } from './erasure-file.ts';
 import { idsOfRecord } from './ownership.ts';
 import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask } from './types.ts';

@@ -10,7 +10,7 @@ import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
-import type { OnBehalf } from '../../flow/send-options.ts';
+import type { OnBehalf } from '../../flow/client/send-options.ts';
 import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
@@ -19,7 +19,7 @@ import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts
 import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
 import type { ErasureNotes, FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
-import type { ThreadDeletion } from '../../flow/thread-queries.ts';
+import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & {

@@ -7,7 +7,7 @@
  */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
-import type { Memory } from '../../memory/client.ts';
+import type { Memory } from '../../memory/client/client.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Amendment } from '../../memory/index.ts';
 import { beginErasure, endErasure } from './erasure-fence.ts';

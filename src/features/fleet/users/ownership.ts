@@ -13,7 +13,7 @@ import type { DeadLetter } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
-import type { JournalPartContent } from '../../../runtime/embedded/store/journal-parts.ts';
+import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
 import { findMessageTable } from './tables.ts';
 

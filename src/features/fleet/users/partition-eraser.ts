@@ -17,8 +17,12 @@ import { InvariantError, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { type JournalPartContent, type ErasedParts, journalParts } from '../../../runtime/embedded/store/journal-parts.ts';
-import { blobNamesIn } from '../../../runtime/embedded/store/prune-blobs.ts';
+import {
+  type JournalPartContent,
+  type ErasedParts,
+  journalParts,
+} from '../../../runtime/embedded/store/history/journal-parts.ts';
+import { blobNamesIn } from '../../../runtime/embedded/store/pruning/prune-blobs.ts';
 import {
   type ErasureRequest,
   FLOW_ACTOR,
@@ -31,8 +35,8 @@ import {
   writersPrefix,
 } from '../../flow/core/index.ts';
 import type { StoredOutline } from '../inspect/source.ts';
-import type { Ending } from '../../flow/core/steps.ts';
-import { signalFieldKey, tracePrefix } from '../../flow/core/user-index.ts';
+import type { Ending } from '../../flow/core/handlers/steps.ts';
+import { signalFieldKey, tracePrefix } from '../../flow/core/retention/user-index.ts';
 import { learnEntries } from './learned.ts';
 import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';

@@ -8,7 +8,7 @@ import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import {
   decodeMessageRecord,
   isSharedResult,
@@ -20,8 +20,8 @@ import {
   STEP_TABLE,
   type StepEntry,
 } from '../../flow/core/index.ts';
-import { loadPayload } from '../../flow/payloads.ts';
-import { readState } from '../../flow/state-text.ts';
+import { loadPayload } from '../../flow/storage/payloads.ts';
+import { readState } from '../../flow/storage/state-text.ts';
 import { findEnvelope } from './ownership.ts';
 import type { ExportedSignal } from './report.ts';
 import { findSignal } from './signals.ts';

@@ -1,9 +1,9 @@
 /** Turns the stored data of a user's export into plain sections that the user can read. */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
-import { CALLBACK_STEP } from '../../flow/callbacks.ts';
+import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
 import { CALLBACK_PREFIX, type EndedView, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
-import { readableValue } from '../../flow/values.ts';
+import { readableValue } from '../../flow/storage/values.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
 

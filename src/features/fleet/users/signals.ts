@@ -7,11 +7,11 @@ import { flow as contracts } from '../../../core/contracts/index.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
-import type { JournalPartContent } from '../../../runtime/embedded/store/journal-parts.ts';
+import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import { sentSignalName } from '../../flow/core/user-index.ts';
-import { matchesSignal } from '../../flow/core/waits.ts';
-import { readableValue } from '../../flow/values.ts';
+import { sentSignalName } from '../../flow/core/retention/user-index.ts';
+import { matchesSignal } from '../../flow/core/handlers/waits.ts';
+import { readableValue } from '../../flow/storage/values.ts';
 import { findEnvelope } from './ownership.ts';
 import type { Subject, Traces } from './types.ts';
 

@@ -11,7 +11,7 @@ import type { RecordWrite } from '../../../core/ports/index.ts';
 import { namesIn } from '../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
-import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
+import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
 import { COLD_KEY_TABLE, type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { stateKey } from '../../flow/core/state.ts';

@@ -5,11 +5,11 @@
 import type { ExpiryRequest } from '../../flow/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
+import type { LinkKind, TraceKind } from '../../flow/core/retention/user-index.ts';
 import type { Amendment, ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
-import type { ThreadDeletion } from '../../flow/thread-queries.ts';
+import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {

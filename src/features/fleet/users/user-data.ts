@@ -22,13 +22,13 @@ import {
   writersPrefix,
 } from '../../flow/core/index.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
+import type { JournalRow } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
-import type { LinkKind } from '../../flow/core/user-index.ts';
+import type { LinkKind } from '../../flow/core/retention/user-index.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
 import { USER_KEYED_TABLES } from './tables.ts';

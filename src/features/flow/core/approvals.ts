@@ -6,7 +6,7 @@
 import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
-import type { FlowMessage } from './run-payload.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
 import type { Effects } from './tables.ts';
 
 export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';

@@ -11,7 +11,7 @@ import type { Json, Millis } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { Canary, type Release } from './canary.ts';
 import type { Item } from './items.ts';
-import type { AgentQueue } from './agent-queue.ts';
+import type { AgentQueue } from './limits/agent-queue.ts';
 import type { Effects } from './tables.ts';
 
 export const RELEASE_TABLE = 'release';

@@ -29,7 +29,7 @@ export {
   RESULT_TABLE,
   type ResultRecord,
   type NumberedOutput,
-} from './archive.ts';
+} from './retention/archive.ts';
 export {
   type Charge,
   ChargeIntent,
@@ -50,17 +50,17 @@ export {
   findInvalidReserve,
   canAfford,
   totalBudget,
-} from './budgets.ts';
-export type { BreakerStatus } from './breaker.ts';
-export { HOT_INPUTS_MAX } from './cold-retained.ts';
-export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
-export { isSharedResult, SharedValuesByItem } from './shared-values.ts';
-export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
+} from './limits/budgets.ts';
+export type { BreakerStatus } from './limits/breaker.ts';
+export { HOT_INPUTS_MAX } from './retention/cold-retained.ts';
+export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retention/retained.ts';
+export { isSharedResult, SharedValuesByItem } from './handlers/shared-values.ts';
+export { type EndedEntry, type LoggedOperation, StepLog } from './handlers/step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
-export { listNames } from './leftovers.ts';
-export type { Leftovers, MessageRequest } from './steps.ts';
-export { EVENT_TABLE, type FlowEvent } from './events.ts';
+export { listNames } from './reports/leftovers.ts';
+export type { Leftovers, MessageRequest } from './handlers/steps.ts';
+export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
 export { type FlowQuestion, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 export {
@@ -93,12 +93,12 @@ export {
   owningPartition,
   placementAgent,
   hashToPartition,
-} from './layout.ts';
-export type { SharedLimits } from './agent-queue.ts';
-export type { PartitionOptions } from './partition.ts';
-export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
-export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
-export { INSTANCE_TABLE, KEY_RATE_TABLE } from './key-limits.ts';
+} from './partitions/layout.ts';
+export type { SharedLimits } from './limits/agent-queue.ts';
+export type { PartitionOptions } from './partitions/partition.ts';
+export { burstSize, RATE_TABLE, type RateLimit } from './limits/rate.ts';
+export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './limits/key-budget.ts';
+export { INSTANCE_TABLE, KEY_RATE_TABLE } from './limits/key-limits.ts';
 export {
   type Histogram,
   latencySketch,
@@ -108,7 +108,7 @@ export {
   SERIES_TABLE,
   type SeriesHead,
   type SeriesRange,
-} from './series.ts';
+} from './reports/series.ts';
 export {
   dayPrefix,
   SPENDING_HEAD_TABLE,
@@ -116,8 +116,8 @@ export {
   type SpendingHead,
   type SpendingRecord,
   USER_SPENDING_TABLE,
-} from './spending.ts';
-export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './streams.ts';
+} from './limits/spending.ts';
+export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './partitions/streams.ts';
 export {
   type AgentPayload,
   type Emitted,
@@ -127,9 +127,9 @@ export {
   shardRequestKey,
   type Completed,
   type Suspended,
-} from './run-payload.ts';
-export { isKeyedByUser } from './erasure.ts';
-export type { ErasureRequest } from './erasure-request.ts';
+} from './handlers/run-payload.ts';
+export { isKeyedByUser } from './retention/erasure.ts';
+export type { ErasureRequest } from './retention/erasure-request.ts';
 export {
   CALL_KEY_PREFIX,
   callingUser,
@@ -144,10 +144,10 @@ export {
   USER_TABLE,
   userPrefix,
   writersPrefix,
-} from './user-index.ts';
+} from './retention/user-index.ts';
 export { userFromSession, withUser } from './users.ts';
-export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './expiry.ts';
-export type { ExpiryRequest } from './expiry-request.ts';
+export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './retention/expiry.ts';
+export type { ExpiryRequest } from './retention/expiry-request.ts';
 export {
   PARTS_MAX,
   STATE_TABLE,
@@ -158,7 +158,14 @@ export {
   statePrefix,
   stateKey,
 } from './state.ts';
-export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
+export {
+  type AgentStatus,
+  type Counts,
+  type FlowStatus,
+  type OutlinedLimits,
+  readStatus,
+  STATUS_TABLES,
+} from './reports/status.ts';
 export {
   COMPENSATIONS,
   EMITTED,
@@ -185,19 +192,26 @@ export {
   type StepRequest,
   type StoredError,
   type StreamWrite,
-} from './steps.ts';
+} from './handlers/steps.ts';
 export type { FlowActorOptions } from './workload.ts';
 export type { PersonAccess } from './plan.ts';
-export { ANSWER_PREFIX, CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export {
+  ANSWER_PREFIX,
+  CALLBACK_PREFIX,
+  type MessageWait,
+  matchesSignal,
+  type Wait as StoredWait,
+  WAIT_TABLE,
+} from './handlers/waits.ts';
 export { namesUsers } from './plan.ts';
-export { NAME_ATTRIBUTE } from './views.ts';
+export { NAME_ATTRIBUTE } from './reports/views.ts';
 export { namedUser } from './users.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
-export type { SignalState } from './steps.ts';
+export type { SignalState } from './handlers/steps.ts';
 export { personSession } from './person.ts';
 export { type Attributes, type InputOptions, encodeInputOptions } from './input-options.ts';
 export type { FLOW_TABLES } from './tables.ts';
-export type { OpenPart } from './open-parts.ts';
+export type { OpenPart } from './reports/open-parts.ts';
 export {
   ATTRIBUTE_TABLE,
   attributePrefix,
@@ -209,7 +223,7 @@ export {
   STATUS_SUFFIX,
   type StreamEntry,
   VIEW_TABLE,
-} from './views.ts';
+} from './reports/views.ts';
 export type { Origin } from './input-options.ts';
 export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
 export {

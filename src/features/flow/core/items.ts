@@ -9,11 +9,11 @@ import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/ker
 import { NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
-import type { Amount, Spend } from './budgets.ts';
+import type { Amount, Spend } from './limits/budgets.ts';
 import type { Attributes } from './input-options.ts';
-import { readLane } from './layout.ts';
-import type { FlowMessage } from './run-payload.ts';
-import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
+import { readLane } from './partitions/layout.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
+import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './handlers/steps.ts';
 import type { ThreadPlace } from './threads.ts';
 import type { Effects } from './tables.ts';
 

@@ -8,7 +8,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../core/structures/index.ts';
 import type { InstancePlan } from './instances.ts';
-import type { RateLimit } from './rate.ts';
+import type { RateLimit } from './limits/rate.ts';
 
 /** The system agent through which a fleet calls other fleets and shards. */
 export const CALL_AGENT = 'skein-call';

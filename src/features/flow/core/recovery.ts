@@ -16,11 +16,11 @@ import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { BROKER_AGENT } from './plan.ts';
-import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retained.ts';
-import type { FlowMessage } from './run-payload.ts';
-import type { Ending, StoredError } from './steps.ts';
-import { linkToUser } from './user-index.ts';
-import { discardStream } from './views.ts';
+import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retention/retained.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
+import type { Ending, StoredError } from './handlers/steps.ts';
+import { linkToUser } from './retention/user-index.ts';
+import { discardStream } from './reports/views.ts';
 import { encodeSession, pickUser } from './users.ts';
 import type { ColdEffects } from './tables.ts';
 

@@ -10,9 +10,9 @@
 import { canonicalJson, getField, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import type { FlowMessage } from './run-payload.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
 import { stateOwner } from './state.ts';
-import { hashStateOwner } from './user-index.ts';
+import { hashStateOwner } from './retention/user-index.ts';
 import { anonymousUser } from './users.ts';
 
 /** The field of a message that has the sender's name for the thread, if its ordering key is a `privateKey`. */

@@ -2,7 +2,7 @@
 import { canonicalJson, getField } from '../../../core/kernel/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
-import type { FlowMessage } from './run-payload.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
 
 const SESSION_PREFIX = 'user:';
 const SESSION_WORK = /^work:(\S+) /;

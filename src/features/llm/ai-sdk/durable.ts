@@ -6,7 +6,7 @@ import { isDeepStrictEqual, types } from 'node:util';
 import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is, type Json } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
-import { runningStep } from '../../flow/step-runner.ts';
+import { runningStep } from '../../flow/operations/step-runner.ts';
 import { claimContext, isReference } from '../context-changes.ts';
 import {
   type ApprovalNeed,

@@ -4,7 +4,7 @@
  */
 import type { wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { ModelUsage } from '../../flow/usage.ts';
+import type { ModelUsage } from '../../flow/definition/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse, isModelRetryable } from '../retries.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';

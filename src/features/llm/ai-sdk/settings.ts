@@ -14,7 +14,7 @@ import type {
   ToolSet,
 } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import type { StepOptions } from '../../flow/context.ts';
+import type { StepOptions } from '../../flow/definition/context.ts';
 import { asFinal } from '../../flow/failures.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 

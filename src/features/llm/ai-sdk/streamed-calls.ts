@@ -4,9 +4,9 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { beforeReturn } from '../../flow/run-hooks.ts';
+import { beforeReturn } from '../../flow/execution/run-hooks.ts';
 import { NonRetryableError } from '../../flow/open.ts';
-import { runningStep } from '../../flow/step-runner.ts';
+import { runningStep } from '../../flow/operations/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
 
 /** A message that had passed a streamed call before this marker existed continues as it began. */

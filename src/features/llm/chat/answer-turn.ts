@@ -1,6 +1,6 @@
 /** The handler of a chat agent: it appends the user's message to the history, lets the SDK answer, and stores the new history. */
 import { InvalidDataError, type OptionRule } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/context.ts';
+import type { AgentContext } from '../../flow/definition/context.ts';
 import { privateKey } from '../../flow/core/threads.ts';
 import { anonymousUser } from '../../flow/core/users.ts';
 import { asFinal } from '../../flow/failures.ts';

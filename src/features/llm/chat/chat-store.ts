@@ -3,7 +3,7 @@
 import { checkArgument, checkOptions, InvalidDataError, is, isId, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { threadOwner } from '../../flow/core/threads.ts';
-import type { ListedThread } from '../../flow/thread-queries.ts';
+import type { ListedThread } from '../../flow/storage/thread-queries.ts';
 import { aChatAgent, aFleet, type ChatFleet, Conversation, type ServedChat, toServedChat } from './conversation.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { joinTexts } from './model-view.ts';

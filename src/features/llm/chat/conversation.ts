@@ -12,7 +12,7 @@ import { CHAT_USER_PERSON } from '../../flow/core/approvals.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
 import type { StreamEntry } from '../../flow/core/index.ts';
 import { privateKey } from '../../flow/core/threads.ts';
-import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../flow/thread-queries.ts';
+import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../flow/storage/thread-queries.ts';
 import type { Flow } from '../../flow/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';

@@ -1,8 +1,8 @@
 /** Changes to a chat's earlier turns, in its handler: importing them, copying them from a shared chat, and removing them. */
-import type { AgentContext } from '../../flow/context.ts';
+import type { AgentContext } from '../../flow/definition/context.ts';
 import type { StreamEntry } from '../../flow/core/index.ts';
-import { hasMarker } from '../../flow/run-hooks.ts';
-import { runThreads, type Thread } from '../../flow/thread-queries.ts';
+import { hasMarker } from '../../flow/execution/run-hooks.ts';
+import { runThreads, type Thread } from '../../flow/storage/thread-queries.ts';
 import type { ChatMessage } from './message.ts';
 import { fromItems, type ItemFactory, joinTexts, ownTurns, toItems, type Turn, userTag } from './model-view.ts';
 import { decodeTurn, type PageTurn, questionId, toPageTurn, writeEarlier } from './turn-stream.ts';

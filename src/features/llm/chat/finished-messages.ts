@@ -1,9 +1,9 @@
 /** The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its page shows them. */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/context.ts';
+import type { AgentContext } from '../../flow/definition/context.ts';
 import type { StreamEntry } from '../../flow/core/index.ts';
-import { hasMarker } from '../../flow/run-hooks.ts';
-import { runThreads } from '../../flow/thread-queries.ts';
+import { hasMarker } from '../../flow/execution/run-hooks.ts';
+import { runThreads } from '../../flow/storage/thread-queries.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { decodeTurn, questionId, toPageTurn, type UiMessage } from './turn-stream.ts';
 import type { EndState } from './ui-chunks.ts';

@@ -2,7 +2,7 @@
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
-import { runningStep } from '../../flow/step-runner.ts';
+import { runningStep } from '../../flow/operations/step-runner.ts';
 import { TURN_HOOKS, turnMessages, withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { holdsText, withoutText, writeHeldText } from './held-text.ts';

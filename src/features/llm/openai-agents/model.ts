@@ -5,10 +5,10 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Model, ModelRequest, ModelResponse, StreamEvent } from '@openai/agents';
 import { NonDeterminismError } from '../../../core/kernel/index.ts';
-import type { Step } from '../../flow/context.ts';
+import type { Step } from '../../flow/definition/context.ts';
 import { asFinal } from '../../flow/failures.ts';
-import { runningStep } from '../../flow/step-runner.ts';
-import type { ModelUsage } from '../../flow/usage.ts';
+import { runningStep } from '../../flow/operations/step-runner.ts';
+import type { ModelUsage } from '../../flow/definition/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse } from '../retries.ts';
 import { withoutStandIns } from './changed-tools.ts';

@@ -5,9 +5,9 @@
 import type { RunContext, Runner, RunState } from '@openai/agents';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { asFinal, isFinal } from '../../flow/failures.ts';
-import { Withdrawal } from '../../flow/publisher.ts';
-import { operationsAhead } from '../../flow/run-log.ts';
-import { runningStep } from '../../flow/step-runner.ts';
+import { Withdrawal } from '../../flow/streams/publisher.ts';
+import { operationsAhead } from '../../flow/execution/run-log.ts';
+import { runningStep } from '../../flow/operations/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { asRefusal } from '../refusal.ts';
 import { agentWrapper, unwrapState, type WrapModel, wrapRunner } from './agents.ts';

@@ -11,9 +11,9 @@ import type {
 } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
-import { hasMarker } from '../../flow/run-hooks.ts';
-import { type Decision, operationsAhead } from '../../flow/run-log.ts';
-import { hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
+import { hasMarker } from '../../flow/execution/run-hooks.ts';
+import { type Decision, operationsAhead } from '../../flow/execution/run-log.ts';
+import { hasRefusedOperation, runningStep } from '../../flow/operations/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';

@@ -6,8 +6,8 @@ import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activity, Context, Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
-import type { Requester } from './access.ts';
-import type { EntryChanges } from './entry-scope.ts';
+import type { Requester } from './sharing/access.ts';
+import type { EntryChanges } from './entries/entry-scope.ts';
 
 /** The context of the input being handled. `out` collects the effects, such as records to store and timers to set. */
 export interface Turn {

@@ -5,8 +5,8 @@
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { DEFAULT_TRUST } from '../../../core/trust/index.ts';
-import type { Quota } from './scope.ts';
-import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './conflicts.ts';
+import type { Quota } from './scopes/scope.ts';
+import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './entries/conflicts.ts';
 
 export interface MemoryConfig {
   /** By memory type, the scope to use when a request names none: `instance`, `agent`, `collective/<id>` or `universal`. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { memoryRun } from '../../../../test/fixtures/memory-run.ts';
 import { cheapCrypto, emptyScope, pull, Replica, type Written } from '../../../../test/fixtures/memory-replica.ts';
 import type { Change } from './index.ts';
-import { stateBytes } from './checkpoint.ts';
+import { stateBytes } from './log/checkpoint.ts';
 import { concat, hex } from '../../../core/kernel/index.ts';
 
 /** `npm test` goes through 300, `npm run test:chaos` through 100,000, and SKEIN_SEEDS=5000 through five times as many. */

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { concat, equalBytes, seededRandom, utf8 } from '../../../core/kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
-import { makeDot } from './live-record.ts';
-import { ByteWriter } from './byte-codec.ts';
-import { answerRequest, headCells, applyDelta, wholeDelta } from './reconcile.ts';
-import type { Scope } from './scope.ts';
-import { SyncSession } from './sync-session.ts';
+import { makeDot } from './log/live-record.ts';
+import { ByteWriter } from './log/byte-codec.ts';
+import { answerRequest, headCells, applyDelta, wholeDelta } from './sync/reconcile.ts';
+import type { Scope } from './scopes/scope.ts';
+import { SyncSession } from './sync/sync-session.ts';
 
 const NOW = 1_800_000_000_000;
 const crypto = cheapCrypto();

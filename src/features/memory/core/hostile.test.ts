@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
-import { stateBytes } from './checkpoint.ts';
-import { liveAnswers, draftToChanges, ENTRY_FIELDS } from './entry-derivation.ts';
-import { ByteReader, ByteWriter } from './byte-codec.ts';
-import { Log } from './log.ts';
-import { KINDS, OperationReader, writeHeader } from './operation.ts';
-import { applyDelta, wholeDelta } from './reconcile.ts';
-import { openScope, type Scope } from './scope.ts';
-import { writeValue } from './value-codec.ts';
+import { stateBytes } from './log/checkpoint.ts';
+import { liveAnswers, draftToChanges, ENTRY_FIELDS } from './entries/entry-derivation.ts';
+import { ByteReader, ByteWriter } from './log/byte-codec.ts';
+import { Log } from './log/log.ts';
+import { KINDS, OperationReader, writeHeader } from './log/operation.ts';
+import { applyDelta, wholeDelta } from './sync/reconcile.ts';
+import { openScope, type Scope } from './scopes/scope.ts';
+import { writeValue } from './log/value-codec.ts';
 
 const NOW = 1_800_000_000_000;
 

@@ -30,39 +30,39 @@ import {
   parseRequester,
   resolveScopeName,
   userInstance,
-} from './access.ts';
-import { entryPositions, type EntryVersion, entryVersions } from './entry-history.ts';
-import { Certificates, createQuorumCheck } from './certificates.ts';
-import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
-import { inMemoryRecordSource } from './cold-source.ts';
-import { type CommonLink, readLinks, storageState } from './user-links.ts';
-import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
+} from './sharing/access.ts';
+import { entryPositions, type EntryVersion, entryVersions } from './entries/entry-history.ts';
+import { Certificates, createQuorumCheck } from './sharing/certificates.ts';
+import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './log/checkpoint.ts';
+import { inMemoryRecordSource } from './scopes/cold-source.ts';
+import { type CommonLink, readLinks, storageState } from './entries/user-links.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from './scopes/scope-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
 import { type Group, buildProposal } from './consensus/group.ts';
-import { Consolidation } from './consolidation.ts';
-import { ConflictResolver } from './conflict-resolution.ts';
-import { EntryRequests, isVerification } from './entry-requests.ts';
-import { unerasedIds } from './tombstones.ts';
-import { Federations, type FederationView } from './federations.ts';
-import { KeyBoxes } from './group-keys.ts';
-import { Imports } from './imports.ts';
-import { DeferredEffects } from './deferred-effects.ts';
-import { ScopeLoader } from './load-requests.ts';
+import { Consolidation } from './entries/consolidation.ts';
+import { ConflictResolver } from './entries/conflict-resolution.ts';
+import { EntryRequests, isVerification } from './entries/entry-requests.ts';
+import { unerasedIds } from './log/tombstones.ts';
+import { Federations, type FederationView } from './sharing/federations.ts';
+import { KeyBoxes } from './sharing/group-keys.ts';
+import { Imports } from './entries/imports.ts';
+import { DeferredEffects } from './scopes/deferred-effects.ts';
+import { ScopeLoader } from './scopes/load-requests.ts';
 import type { MessageHandler, MemoryPart, Turn } from './actor-part.ts';
-import { PrimaryElection } from './primary-election.ts';
-import { Recalls } from './recalls.ts';
-import { Relay, type RelayJobs } from './relay.ts';
-import { Replicas, type ReplicaProblem } from './replicas.ts';
-import { PolicyCheck } from './policy-check.ts';
-import { ScopeRegistry } from './scope-registry.ts';
-import { type Offer, offerKey, Shares } from './shares.ts';
-import type { Transfer } from './snapshot-transfers.ts';
-import { DirectMessages } from './direct-messages.ts';
-import { type PeerState, PeerSync } from './peer-sync.ts';
-import { TrustEvidence } from './trust-evidence.ts';
-import type { CustomFold } from './record-view.ts';
-import { readScopes } from './dormant-scopes.ts';
+import { PrimaryElection } from './sync/primary-election.ts';
+import { Recalls } from './entries/recalls.ts';
+import { Relay, type RelayJobs } from './sync/relay.ts';
+import { Replicas, type ReplicaProblem } from './sync/replicas.ts';
+import { PolicyCheck } from './sharing/policy-check.ts';
+import { ScopeRegistry } from './scopes/scope-registry.ts';
+import { type Offer, offerKey, Shares } from './sharing/shares.ts';
+import type { Transfer } from './sync/snapshot-transfers.ts';
+import { DirectMessages } from './sharing/direct-messages.ts';
+import { type PeerState, PeerSync } from './sync/peer-sync.ts';
+import { TrustEvidence } from './sharing/trust-evidence.ts';
+import type { CustomFold } from './log/record-view.ts';
+import { readScopes } from './scopes/dormant-scopes.ts';
 
 export interface MemoryOptions {
   readonly crypto: Crypto;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { memory } from '../../../core/contracts/index.ts';
-import { GroupKeys } from './group-keys.ts';
+import { GroupKeys } from './sharing/group-keys.ts';
 
 const trust = { model: 'uniform', trust: 1000 } as const;
 const WORDS = /kelp|anemone|urchin|limpet/;

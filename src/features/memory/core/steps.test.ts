@@ -2,8 +2,8 @@ import { afterAll, describe, expect, it, vi } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { seededRandom } from '../../../core/kernel/index.ts';
-import { DEFAULT_RULES } from './conflicts.ts';
-import { Log } from './log.ts';
+import { DEFAULT_RULES } from './entries/conflicts.ts';
+import { Log } from './log/log.ts';
 
 const scope = 'agent/ann';
 const DAY = 86_400_000;

@@ -4,9 +4,9 @@ import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../te
 import { memory } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
-import { Compaction } from './compaction.ts';
-import { ByteWriter } from './byte-codec.ts';
-import type { ReplicaProblem } from './replicas.ts';
+import { Compaction } from './log/compaction.ts';
+import { ByteWriter } from './log/byte-codec.ts';
+import type { ReplicaProblem } from './sync/replicas.ts';
 
 const scope = 'agent/ann';
 

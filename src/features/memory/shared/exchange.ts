@@ -7,8 +7,8 @@
  * loses erases its duplicate.
  */
 import type { RowsHead } from '../../../core/contracts/memory-rows.ts';
-import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
-import type { RelayTurn } from '../core/relay.ts';
+import { BadRow, type Outgoing, RelayIndex } from '../core/sync/relay-index.ts';
+import type { RelayTurn } from '../core/sync/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 import { type Cipher, openValue, sealValue } from './cipher.ts';
 import type { SharedRows } from './rows.ts';

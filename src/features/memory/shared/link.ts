@@ -7,7 +7,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { claimKey } from '../core/relay.ts';
+import { claimKey } from '../core/sync/relay.ts';
 import { Exchange, type SharedStore } from './exchange.ts';
 import { TurnRunner } from './turn-runner.ts';
 

@@ -5,7 +5,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
-import { RelayIntent, type RelayJobs, type RelayTurn } from '../core/relay.ts';
+import { RelayIntent, type RelayJobs, type RelayTurn } from '../core/sync/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 
 const TURN_COST = 1000; // the work per turn, in units of one applied operation

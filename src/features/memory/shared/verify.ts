@@ -2,7 +2,7 @@
 import type { SharedRow } from '../../../core/contracts/memory-rows.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
-import { checkRows, isPlainRow } from '../core/row-check.ts';
+import { checkRows, isPlainRow } from '../core/sync/row-check.ts';
 import { limitFindings, type MemoryInspection } from '../storage/verify.ts';
 import { clusterMemoryCipher, ENCRYPTED, openValue, passphraseCipher } from './cipher.ts';
 

@@ -15,7 +15,7 @@ import { KEYS_TABLE } from '../../../core/host/dedupe.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError } from '../../../core/ports/store.ts';
-import { RECORD_VERSION, SUMMARY_TABLE } from '../core/scope-summary.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from '../core/scopes/scope-summary.ts';
 
 type Fields = Record<string, Json | undefined>;
 

@@ -6,7 +6,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
-import { LoadIntent } from '../core/load-requests.ts';
+import { LoadIntent } from '../core/scopes/load-requests.ts';
 
 const DAMAGED_METRIC = 'skein_memory_damaged_records_total';
 

@@ -10,7 +10,7 @@ import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { decryptSegmentRecords, isSealed, type SegmentKeys } from '../../../runtime/embedded/store/sealed-store.ts';
 import { unlockClusterKey } from '../cluster-key.ts';
 import { KeyBoxes } from '../core/index.ts';
-import { checkRecords } from '../core/record-check.ts';
+import { checkRecords } from '../core/log/record-check.ts';
 import { AUTHOR, encryptionKeys, encryptionSegment } from '../keys.ts';
 import type { StoredMemory } from '../list-memories.ts';
 import { decodeValue } from './encoding.ts';

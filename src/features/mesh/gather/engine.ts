@@ -3,7 +3,7 @@
  * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
  */
 import { CancelledError, canonicalJson, copyJson, errorMessage, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
-import { isViolation } from '../../../core/protocol/validator.ts';
+import { isViolation } from '../../../core/protocol/schemas/validator.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {

@@ -3,7 +3,7 @@
  * language model translates a sentence into these calls, and this file validates them.
  */
 import type { TObject, TProperties } from 'typebox';
-import { Type } from '../../../core/protocol/schema.ts';
+import { Type } from '../../../core/protocol/schemas/schema.ts';
 import { schemaLibrary } from '../../../runtime/embedded/schema-library.ts';
 
 interface ToolCall<Tool, Input = object> {

@@ -8,7 +8,7 @@
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
-import { inspectsFiles } from './io/script.ts';
+import { inspectsFiles } from './io/detection/script.ts';
 
 type Check = ActivityFunction<work.CheckPayload, work.CheckResult>;
 type Guard = NonNullable<work.CheckPayload['guards']>[number];

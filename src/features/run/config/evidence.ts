@@ -1,7 +1,7 @@
 /** Reads `reproduce`, `candidates`, `require` and `evidence` from the command line and `skein.yaml`. Flags take precedence. */
 import type { AgentChoice, RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
+import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/runs/evidence-options.ts';
 import { type Overrides, usage } from './overrides.ts';
 import type { SkeinFile } from './skein-file.ts';
 

@@ -5,8 +5,8 @@
  */
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
-import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
-import { described } from '../../../core/protocol/described.ts';
+import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
+import { described } from '../../../core/protocol/schemas/described.ts';
 import { type Overrides, usage } from './overrides.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 

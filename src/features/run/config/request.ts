@@ -8,8 +8,8 @@ import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from 
 import type { GoalPack } from '../goals/engine/goal-types.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
-import { REVIEW_KINDS, type ReviewKind, ROUTING_STRATEGIES } from '../../../core/protocol/run-options.ts';
-import { type TaskReading, READINGS } from '../../../core/protocol/task-readings.ts';
+import { REVIEW_KINDS, type ReviewKind, ROUTING_STRATEGIES } from '../../../core/protocol/runs/run-options.ts';
+import { type TaskReading, READINGS } from '../../../core/protocol/runs/task-readings.ts';
 import { parseEvidenceOptions } from './evidence.ts';
 import { resolveAllowances } from './limits.ts';
 import { type Overrides, usage } from './overrides.ts';

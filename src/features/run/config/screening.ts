@@ -5,7 +5,7 @@
  */
 import type { RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { FLAG_KINDS } from '../../../core/protocol/run-options.ts';
+import { FLAG_KINDS } from '../../../core/protocol/runs/run-options.ts';
 import { type Overrides, usage } from './overrides.ts';
 import type { SkeinFile } from './skein-file.ts';
 

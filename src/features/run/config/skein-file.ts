@@ -5,8 +5,8 @@
 import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from 'yaml';
 import type { Outcome, Problem } from '../../../platform/index.ts';
-import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
-import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
+import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/runs/evidence-options.ts';
+import { HALT_SCOPES } from '../../../core/protocol/halts/halt-order.ts';
 import {
   FLAG_KINDS,
   type FlagKind,
@@ -15,9 +15,9 @@ import {
   PRESET_NAMES,
   ROUTING_STRATEGIES,
   type RoutingStrategy,
-} from '../../../core/protocol/run-options.ts';
-import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
-import { described } from '../../../core/protocol/described.ts';
+} from '../../../core/protocol/runs/run-options.ts';
+import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
+import { described } from '../../../core/protocol/schemas/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 

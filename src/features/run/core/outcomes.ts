@@ -3,7 +3,7 @@
  * user.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { AGENT_FORMATS } from '../../../core/protocol/run-options.ts';
+import { AGENT_FORMATS } from '../../../core/protocol/runs/run-options.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';

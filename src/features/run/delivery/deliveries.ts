@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
+import { readEntryRange } from '../../../runtime/embedded/store/ledger/entries.ts';
 import { git, gitOk } from '../../../shared/workspace/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
 import { runBranchRef, taskSlug } from '../../../shared/workspace/repository/names.ts';

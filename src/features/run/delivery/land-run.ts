@@ -18,7 +18,7 @@ import { applyCommitRules } from '../../../shared/workspace/repository/commit-ru
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import { applyLand, planLand } from '../../../shared/workspace/repository/land-on-user-branch.ts';
 import type { Rebase } from '../../../shared/workspace/repository/transplant.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText } from '../../../core/protocol/runs/completion.ts';
 import { RECHECKED_TRAILER, verdictText } from './core/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';

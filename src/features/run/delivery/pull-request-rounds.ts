@@ -1,6 +1,6 @@
 /** Describes one task for its reviewer: the explanation, the requirements with their evidence, and what to look at. */
 import type { work } from '../../../core/contracts/index.ts';
-import { completionText, labelText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
 import { counted, listedRequirements, reviewerLines } from '../verdict/core/evidence-text.ts';
 import { inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';

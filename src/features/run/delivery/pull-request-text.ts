@@ -3,7 +3,7 @@
  * it stays plain text.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { labelText } from '../../../core/protocol/completion.ts';
+import { labelText } from '../../../core/protocol/runs/completion.ts';
 import type { RunView } from '../types.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
 import { defuseClosing, inlineProse } from '../verdict/core/markdown-prose.ts';

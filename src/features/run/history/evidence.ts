@@ -1,7 +1,7 @@
 /** Reads the evidence that a run's report shows besides its records: the diffs from git, and the verified ledger. */
 import type { GitIo } from '../../../shared/workspace/index.ts';
 import { readDiffs } from '../../../shared/workspace/repository/read-diffs.ts';
-import { readLedger } from '../../../runtime/embedded/store/ledger-page.ts';
+import { readLedger } from '../../../runtime/embedded/store/ledger/ledger-page.ts';
 import { verifyRun } from './verify-records.ts';
 import type { RunEvidence } from '../types.ts';
 

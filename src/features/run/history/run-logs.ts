@@ -7,8 +7,8 @@ import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/i
 import * as work from '../../../core/contracts/work.ts';
 import type { JournaledIncarnation, LedgerEntry } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
-import { readEntries } from '../../../runtime/embedded/store/entries.ts';
-import { readJournal } from '../../../runtime/embedded/store/journal.ts';
+import { readEntries } from '../../../runtime/embedded/store/ledger/entries.ts';
+import { readJournal } from '../../../runtime/embedded/store/history/journal.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { memory, type work } from '../../../core/contracts/index.ts';
 import { repositoryPlaces, readStore } from '../../../runtime/embedded/index.ts';
 import type { Durations } from '../core/index.ts';
-import type { Memory } from '../../memory/client.ts';
+import type { Memory } from '../../memory/client/client.ts';
 import { hasMemory, MEMORY_REALM, proposalsDirectory } from '../../memory/location.ts';
 import { viewFromRecords } from '../projection.ts';
 import type { RunView } from '../types.ts';

@@ -6,7 +6,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import { rebuildTranscript } from '../../../shared/agents/transcript/rebuild.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { readJournal } from '../../../runtime/embedded/store/journal.ts';
+import { readJournal } from '../../../runtime/embedded/store/history/journal.ts';
 import type { RunView } from '../types.ts';
 import type { TranscriptEvent } from './transcripts.ts';
 

@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
+import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/runs/evidence-options.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';

@@ -6,7 +6,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { ROUTING_STRATEGIES } from '../../../core/protocol/run-options.ts';
+import { ROUTING_STRATEGIES } from '../../../core/protocol/runs/run-options.ts';
 import type { Plan } from './core/plan.ts';
 import { newTask } from '../core/records.ts';
 import { eligibleAgents, capabilityProblem } from './core/routing/eligibility.ts';

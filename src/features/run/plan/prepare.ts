@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
-import { AGENT_FORMATS } from '../../../core/protocol/run-options.ts';
+import { AGENT_FORMATS } from '../../../core/protocol/runs/run-options.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {

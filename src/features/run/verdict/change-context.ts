@@ -4,7 +4,7 @@
  * (`contents`).
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { detectChecks } from '../checks/io/detect.ts';
+import { detectChecks } from '../checks/io/detection/detect.ts';
 import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { listBlobIds } from '../../../shared/workspace/repository/read-tree.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';

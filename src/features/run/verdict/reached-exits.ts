@@ -5,7 +5,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ChangedFile } from '../checks/io/mixed-trees.ts';
-import { checksStyle, inspectsFiles } from '../checks/io/script.ts';
+import { checksStyle, inspectsFiles } from '../checks/io/detection/script.ts';
 import type { Verdict } from '../checks/io/verdicts.ts';
 import { withFailingExits } from './core/screening/early-exits.ts';
 import { isCode } from './core/screening/file-roles.ts';

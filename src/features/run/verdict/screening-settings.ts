@@ -5,7 +5,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { FLAG_KINDS } from '../../../core/protocol/run-options.ts';
+import { FLAG_KINDS } from '../../../core/protocol/runs/run-options.ts';
 import { compileGlob } from '../../../core/structures/glob.ts';
 import type { RunRequest } from '../types.ts';
 

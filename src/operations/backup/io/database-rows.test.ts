@@ -5,8 +5,8 @@ import { DatabaseSync } from 'node:sqlite';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../core/kernel/index.ts';
-import { prepareStamps } from '../../../runtime/embedded/store/history-stamps.ts';
-import { HISTORY_TABLES } from '../../../runtime/embedded/store/history-tables.ts';
+import { prepareStamps } from '../../../runtime/embedded/store/history/history-stamps.ts';
+import { HISTORY_TABLES } from '../../../runtime/embedded/store/history/history-tables.ts';
 import { diffDatabase, rebuildDatabase } from './database-rows.ts';
 
 const VALUES = `NULL|0|-9223372036854775808|9223372036854775807|0.1|1e300|2.0|''|'1'|'é😀:3'|CAST(x'61ff0062' AS TEXT)|x''|x'003a'|zeroblob(2500)`;

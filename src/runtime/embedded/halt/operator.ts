@@ -4,8 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../core/protocol/index.ts';
-import { HALTS_ONLY, signerRoles, signHaltOrder } from '../../../core/protocol/halt-order.ts';
-import { SeedSigner } from '../../../core/protocol/keys.ts';
+import { HALTS_ONLY, signerRoles, signHaltOrder } from '../../../core/protocol/halts/halt-order.ts';
+import { SeedSigner } from '../../../core/protocol/identity/keys.ts';
 import { hex, utf8 } from '../../../core/kernel/index.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { openSeed } from '../keys.ts';

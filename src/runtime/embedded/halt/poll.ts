@@ -3,7 +3,7 @@
  * only after a change.
  */
 import type { HaltLog } from '../../../core/protocol/index.ts';
-import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
+import { LEASE_LIFE } from '../../../core/protocol/halts/lease-keeper.ts';
 import { joinGroup } from '../shared-interval.ts';
 import { pollSqliteFile, QUIET_POLL_MS } from '../sqlite-poll.ts';
 import { HaltRecordError, type HaltRegister } from './register.ts';

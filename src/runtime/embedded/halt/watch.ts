@@ -9,8 +9,8 @@
  * - This machine follows the halts of another, which has stopped sending leases (periodic permissions to work).
  */
 import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
-import { haltId } from '../../../core/protocol/halt-order.ts';
-import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
+import { haltId } from '../../../core/protocol/halts/halt-order.ts';
+import { LEASE_LIFE } from '../../../core/protocol/halts/lease-keeper.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 import { isHaltPending } from './pending.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';

@@ -8,11 +8,11 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
-import { prepareStamps } from './history-stamps.ts';
-import { HISTORY_TABLES } from './history-tables.ts';
+import { prepareStamps } from './history/history-stamps.ts';
+import { HISTORY_TABLES } from './history/history-tables.ts';
 import { prepareLargeValues } from './large-values.ts';
 import { LETTER_INDEXES } from './letter-order.ts';
-import { SEGMENT_TABLE } from './segment.ts';
+import { SEGMENT_TABLE } from './ledger/segment.ts';
 
 /**
  * The schema version. Increase it when the tables or their meaning change.

@@ -12,9 +12,9 @@ import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
 import { decodeReads, encryptForStore, encryptTextForStore } from './encryption.ts';
-import { asBuffer } from './history-blocks.ts';
-import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
-import { type ErasedParts, withoutParts } from './journal-parts.ts';
+import { asBuffer } from './history/history-blocks.ts';
+import { type Cursor, onPruneThread, rowsAfter } from './history/history.ts';
+import { type ErasedParts, withoutParts } from './history/journal-parts.ts';
 import {
   comparePositions,
   type JournalRow,
@@ -23,12 +23,12 @@ import {
   readJournalBlock,
   recentRows,
   START,
-} from './journal-rows.ts';
+} from './history/journal-rows.ts';
 import { releaseJournalRows } from './large-values.ts';
 import { queryStore, withSnapshot } from './reading.ts';
-import { LIVE_BLOB_AGE_MS_MIN } from './retention.ts';
-import { changeSearchFile } from './search-file.ts';
-import { segmentEntries, copyEntry, Segments } from './segment.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from './pruning/retention.ts';
+import { changeSearchFile } from './search/search-file.ts';
+import { segmentEntries, copyEntry, Segments } from './ledger/segment.ts';
 import type { SqliteStore } from './sqlite-store.ts';
 
 const BUSY_MS = 30_000;

@@ -9,7 +9,7 @@ import { StoreError } from '../../../core/ports/store.ts';
 import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafFromHash } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { ADDED_IN_2 } from './database.ts';
-import { SegmentWriter, storedEntries } from './segment.ts';
+import { SegmentWriter, storedEntries } from './ledger/segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
 interface LedgerTail {

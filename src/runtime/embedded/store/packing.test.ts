@@ -4,7 +4,7 @@ import type { Id } from '../../../core/kernel/index.ts';
 import type { Commit, LedgerDraft, RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader, LEDGER_KINDS, type LedgerKind } from '../../../core/protocol/index.ts';
 import { ledgerWriter, Packet, unpack, unpackWrites } from './packing.ts';
-import { entryBody } from './segment.ts';
+import { entryBody } from './ledger/segment.ts';
 
 const text = fc.string({ unit: 'binary', maxLength: 40 });
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex') as Id);

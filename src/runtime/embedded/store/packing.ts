@@ -13,7 +13,7 @@ import { hexInto } from '../../../core/kernel/bytes.ts';
 import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
 import { LEDGER_BODY_BYTES_MAX, LEDGER_HEADER_BYTES, LEDGER_KINDS, LedgerWriter } from '../../../core/protocol/ledger.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import type { EntryBlock } from './segment.ts';
+import type { EntryBlock } from './ledger/segment.ts';
 
 const NONE = 0xffffffff;
 const DELETE = NONE;

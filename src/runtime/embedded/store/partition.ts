@@ -18,22 +18,22 @@ import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledge
 import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../core/structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
-import { signerBeside } from './host-key.ts';
-import { rowWeight } from './history-archive.ts';
-import { HistoryKeeper } from './history-keeper.ts';
-import { DIGESTED_REALM, noteOpening } from './journal.ts';
+import { signerBeside } from './ledger/host-key.ts';
+import { rowWeight } from './history/history-archive.ts';
+import { HistoryKeeper } from './history/history-keeper.ts';
+import { DIGESTED_REALM, noteOpening } from './history/journal.ts';
 import { LargeValueWriter } from './large-value-writer.ts';
-import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger-origin.ts';
-import { writeLedgerName } from './ledger-name.ts';
+import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger/ledger-origin.ts';
+import { writeLedgerName } from './ledger/ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, type PackedWrite, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
-import { prepareSavedCheckpoints } from './saved-checkpoints.ts';
-import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
+import { prepareSavedCheckpoints } from './ledger/saved-checkpoints.ts';
+import { entryBody, type EntryBlock, Segments, SegmentWriter } from './ledger/segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { decodeReads, encryptForStore, encryptTextForStore, withoutViews } from './encryption.ts';
-import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
+import { readWitness, refuseNewerWitness, WitnessFile } from './ledger/witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
 export class Partition {

@@ -30,7 +30,7 @@ import { ownIdentity } from '../process-identity.ts';
 import { type CommitThread, startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
-import { DIGESTED_REALM, isOutgoing, PendingInputs } from './journal.ts';
+import { DIGESTED_REALM, isOutgoing, PendingInputs } from './history/journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
 const GROUP_COMMITS_MAX = 512; // with the byte limit, bounds how long the first commit of a group waits

@@ -4,7 +4,7 @@
  */
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { PRESET_FORMATS, PRESET_NAMES, type PresetName } from '../../../core/protocol/run-options.ts';
+import { PRESET_FORMATS, PRESET_NAMES, type PresetName } from '../../../core/protocol/runs/run-options.ts';
 import type { PresetTraits } from './traits.ts';
 import { acpPresetName } from '../acp/agent.ts';
 import { aider } from './programs/aider.ts';

@@ -11,8 +11,8 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isFleet } from '../../../features/fleet/brand.ts';
 import type { Agent } from '../../../features/flow/open.ts';
-import type { Fuzzed } from '../../../features/flow/fuzz.ts';
-import type { FlowSnapshot } from '../../../features/flow/inspect.ts';
+import type { Fuzzed } from '../../../features/flow/testing/fuzz.ts';
+import type { FlowSnapshot } from '../../../features/flow/inspection/inspect.ts';
 import { flowAttention } from '../../../operations/attention.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
@@ -142,10 +142,10 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   const example = 'skein flow fuzz ./agents.ts';
   if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
   const messages = flags.number('messages') ?? 2000;
-  const { importAgents } = await import('../../../features/flow/replay.ts');
+  const { importAgents } = await import('../../../features/flow/testing/replay.ts');
   const exported = await loadModule(file, example, () => importAgents(resolve(surface.cwd, file)));
   const chosen = unwrap(chosenAgents(exported, file, flags, example));
-  const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
+  const { fuzzAgent } = await import('../../../features/flow/testing/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
   // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed

@@ -5,7 +5,7 @@
  * callback. `clean` removes control characters from text for the terminal.
  */
 import { resolve } from 'node:path';
-import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../../../core/protocol/halts/halt-levels.ts';
 import { participantName } from '../../../operations/halt-text.ts';
 import { haltScope, type OrderedHalt, orderHalt } from '../../../operations/halts.ts';
 import type { Deployment } from '../../../operations/index.ts';

@@ -7,7 +7,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
+import { HALT_MODES } from '../../../core/protocol/halts/halt-levels.ts';
 import { liftCommand, formatHalt, participantName } from '../../../operations/halt-text.ts';
 import { type Confirm, isLocalHalt, liftHalt } from '../../../operations/halts.ts';
 import type { Deployment, DirectoryDeployment } from '../../../operations/index.ts';

@@ -3,7 +3,7 @@
  * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
  * the value, and `acceptsIn` replaces `accepts` for a given first argument.
  */
-import { REVIEW_KINDS } from '../../../core/protocol/run-options.ts';
+import { REVIEW_KINDS } from '../../../core/protocol/runs/run-options.ts';
 import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
 import {
   CLUSTER,

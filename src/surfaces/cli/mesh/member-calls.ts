@@ -9,7 +9,7 @@
 import { randomUUID } from 'node:crypto';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
-import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
+import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../platform/gather-types.ts';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import type { Problem } from '../../../platform/index.ts';
@@ -19,7 +19,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
-import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
+import type { CascadeResult } from '../../../features/flow/definition/mesh-types.ts';
 import { awayLines } from './members.ts';
 import { announcePeople } from './people-notice.ts';
 

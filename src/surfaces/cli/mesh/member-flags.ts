@@ -5,7 +5,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
-import type { CascadeOptions } from '../../../features/flow/mesh-types.ts';
+import type { CascadeOptions } from '../../../features/flow/definition/mesh-types.ts';
 
 /** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {

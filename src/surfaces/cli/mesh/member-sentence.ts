@@ -6,7 +6,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
-import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
+import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
 import { createStateDirectory } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
-import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
+import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import type {
   MemberFailure,
   MeshAskOptions,

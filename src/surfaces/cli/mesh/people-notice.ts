@@ -1,9 +1,9 @@
 /** Tells the operator on standard error that a command waits for people, who may take much longer than programs. */
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
-import type { Assignment } from '../../../features/fleet/mesh/delegations.ts';
-import type { PeopleListener } from '../../../features/fleet/mesh/gather-method.ts';
-import { Broadcast } from '../../../features/flow/member-rules.ts';
+import type { Assignment } from '../../../features/fleet/mesh/gather/delegations.ts';
+import type { PeopleListener } from '../../../features/fleet/mesh/gather/gather-method.ts';
+import { Broadcast } from '../../../features/flow/definition/member-rules.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 

@@ -1,6 +1,6 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
 import type { work } from '../../../core/contracts/index.ts';
-import { completionText, labelText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { ruleName } from '../../../core/structures/plain-names.ts';
 import type { CheckReport } from '../../../features/run/index.ts';
 import {

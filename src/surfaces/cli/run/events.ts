@@ -6,7 +6,7 @@ import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { taskContent } from '../../../features/run/verdict/evidence-display.ts';
-import { completionText } from '../../../core/protocol/completion.ts';
+import { completionText } from '../../../core/protocol/runs/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';

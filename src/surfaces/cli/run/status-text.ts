@@ -28,7 +28,7 @@ import {
   wrap,
 } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { labelText } from '../../../core/protocol/completion.ts';
+import { labelText } from '../../../core/protocol/runs/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { waitingLines } from '../../shared/waiting-tasks.ts';
 

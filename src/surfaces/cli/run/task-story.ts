@@ -1,7 +1,7 @@
 /** Tells the history of a task for `skein explain`: a few lines for each attempt, and what people decided in between. */
 import type { work } from '../../../core/contracts/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { completionText, labelText } from '../../../core/protocol/completion.ts';
+import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { taskDetailText, violationText } from '../../../core/structures/plain-names.ts';
 import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
 import type { ExplanationLine } from '../../../platform/index.ts';

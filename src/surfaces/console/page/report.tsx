@@ -10,9 +10,9 @@ import { Brand } from './frame.tsx';
 import { match, place, readPlace } from './router.ts';
 import { session } from './session.ts';
 import { useStore } from './store.ts';
-import { RunView } from './views/runs-run.tsx';
-import { TaskView } from './views/runs-task.tsx';
-import './views/runs.css';
+import { RunView } from './views/runs/runs-run.tsx';
+import { TaskView } from './views/runs/runs-task.tsx';
+import './views/runs/runs.css';
 
 function Report(): View {
   const { run, repository, version, writtenAt, ledger } = REPORT;

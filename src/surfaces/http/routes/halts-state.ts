@@ -7,7 +7,7 @@ import { activeHalts } from '../../../operations/index.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { HALT_MODES, haltEpoch, Type } from '../../../core/protocol/index.ts';
 import { liftCommand, iso } from '../../shared/summary.ts';
-import { CachedSource, Texts } from './inbox-sources.ts';
+import { CachedSource, Texts } from './inbox/inbox-sources.ts';
 
 /** Most severe first. */
 export const LEVELS = ['KILLED', 'HALTED', 'REDUCING', 'FROZEN'] as const;

@@ -21,7 +21,7 @@ import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { explainMissingKey } from './halts-key.ts';
 import { Halt, HALTS, LEVELS } from './halts-state.ts';
-import { ReadResult, Texts, Unreadable } from './inbox-sources.ts';
+import { ReadResult, Texts, Unreadable } from './inbox/inbox-sources.ts';
 
 const Text = Type.String();
 const Scope = Type.Optional(

@@ -18,7 +18,7 @@ import { ApiError, notFound } from '../errors.ts';
 import { FleetParams } from '../fleet-requests.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
-import { Notes } from './message-search-schemas.ts';
+import { Notes } from './messages/message-search-schemas.ts';
 
 const Text = Type.String();
 const closed = { additionalProperties: false } as const;

@@ -6,7 +6,7 @@ import { readSpending, SPENDING_GROUPS } from '../../../operations/spending.ts';
 import { runSpending } from '../../../operations/spending-sources.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { type Route, route } from '../route.ts';
-import { Notes } from './message-search-schemas.ts';
+import { Notes } from './messages/message-search-schemas.ts';
 
 const optional = (description: string) => Type.Optional(Type.String({ description }));
 const orNull = (description: string) => Type.Union([Type.String(), Type.Null()], { description });

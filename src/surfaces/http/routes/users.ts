@@ -10,9 +10,9 @@ import { hideLogins } from '../../shared/surface.ts';
 import { askFleet, ContractName, FleetParams } from '../fleet-requests.ts';
 import { encodeCursor, Page, PAGE } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
-import { MessageState } from './fleets-schemas.ts';
-import { searchOptions } from './message-search.ts';
-import { Notes } from './message-search-schemas.ts';
+import { MessageState } from './fleets/fleets-schemas.ts';
+import { searchOptions } from './messages/message-search.ts';
+import { Notes } from './messages/message-search-schemas.ts';
 
 const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
 const ForgetBody = Type.Object(

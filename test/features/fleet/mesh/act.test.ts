@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { describeFleetApi } from '../../../../src/features/fleet/index.ts';
 import { simulateFleet } from '../../../../src/features/fleet/testing/simulate-fleet.ts';
 import { hostId } from '../../../../src/platform/host-address.ts';
-import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { agent, connectFleet, defineContract, fleet, openFlow, Type } from '../../../../src/entry/index.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';

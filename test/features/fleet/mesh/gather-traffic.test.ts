@@ -1,9 +1,9 @@
 // The bytes that a gather's session sends to its caller.
 import { expect, test } from 'vitest';
 import { Cleanups } from '../../../../src/features/fleet/mesh/cleanups.ts';
-import { packSession } from '../../../../src/features/fleet/mesh/gather-packing.ts';
-import { remoteTargets } from '../../../../src/features/fleet/mesh/gather-remote.ts';
-import { GatherSession } from '../../../../src/features/fleet/mesh/gather-session.ts';
+import { packSession } from '../../../../src/features/fleet/mesh/gather/gather-packing.ts';
+import { remoteTargets } from '../../../../src/features/fleet/mesh/gather/gather-remote.ts';
+import { GatherSession } from '../../../../src/features/fleet/mesh/gather/gather-session.ts';
 import { startGather } from '../../../../src/features/mesh/gather/engine.ts';
 
 const names = (length: number) => Array.from({ length }, (_, i) => `sensor-${i}`);

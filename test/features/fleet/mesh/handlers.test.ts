@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
-import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, joined, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
 

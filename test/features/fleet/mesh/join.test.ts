@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'no
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
-import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/lines.ts';
+import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/members/lines.ts';
 import { fleet } from '../../../../src/entry/index.ts';
 import { scratchProject } from '../../../manual/examples.ts';
 import { newHome, opened } from '../running-fleets.ts';

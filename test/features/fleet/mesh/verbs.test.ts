@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { agent, Ask, Broadcast, connectFleet, Delegate, fleet, person } from '../../../../src/entry/index.ts';
-import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';
 import { embeddedPlace, runCli } from '../places.ts';

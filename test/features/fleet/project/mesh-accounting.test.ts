@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { agent, fleet } from '../../../../src/entry/index.ts';
-import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { cli, filesWith } from '../erasure.ts';
 import { accountingTests } from '../mesh/accounting.ts';
 import { idle, joined, lineClient, PATIENT, Switch, Vote } from '../mesh/meshes.ts';

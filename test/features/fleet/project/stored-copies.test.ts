@@ -4,7 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { replayFlow } from '../../../../src/features/flow/index.ts';
-import { archiveRows } from '../../../../src/runtime/embedded/store/history-archive.ts';
+import { archiveRows } from '../../../../src/runtime/embedded/store/history/history-archive.ts';
 import { decodeReads } from '../../../../src/runtime/embedded/store/encryption.ts';
 import { transaction } from '../../../../src/runtime/embedded/transaction.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';

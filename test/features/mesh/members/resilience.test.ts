@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { publicMembers } from '../../../../src/features/fleet/mesh/member-info.ts';
+import { publicMembers } from '../../../../src/features/fleet/mesh/members/member-info.ts';
 import { meshHealth } from '../../../../src/features/mesh/core/index.ts';
 import { World } from './world.ts';
 

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { treeOnDisk } from '../../../../src/features/run/checks/io/redetect.ts';
+import { treeOnDisk } from '../../../../src/features/run/checks/io/detection/redetect.ts';
 import { languageEnv } from '../../../../src/shared/workspace/environment/languages.ts';
 import { checkOutTree } from '../../../../src/shared/workspace/index.ts';
 import { outcome, project } from './changes.ts';

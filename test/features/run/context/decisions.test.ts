@@ -6,7 +6,7 @@ import { findInBase, readLandedDecisions } from '../../../../src/features/run/hi
 import { ledgerDiscrepancies } from '../../../../src/features/run/history/verify-records.ts';
 import { viewFromRecords } from '../../../../src/features/run/projection.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { readWithEntries } from '../../../../src/runtime/embedded/store/entries.ts';
+import { readWithEntries } from '../../../../src/runtime/embedded/store/ledger/entries.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { FIX, OWN_TEST, project, REPRODUCTION, run, scripted } from '../evidence/project.ts';
 import { skein, typedHere } from '../process.ts';

@@ -5,7 +5,7 @@
  */
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
-import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halts/halt-order.ts';
 import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../core/protocol/index.ts';
 import { haltCrypto } from '../../../../runtime/embedded/halt/register.ts';
 import { machineName } from '../../../../runtime/embedded/machine-name.ts';

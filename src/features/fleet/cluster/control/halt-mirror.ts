@@ -12,7 +12,7 @@ import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
 import { openHalts } from '../../../../platform/halt/leases.ts';
 import { changeOperators, resumeHalt, toHaltRow } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
-import { ANY_KEY, haltEpoch, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import { ANY_KEY, haltEpoch, HALTS_ONLY } from '../../../../core/protocol/halts/halt-order.ts';
 import type { HaltLog, SignedHaltOrder } from '../../../../core/protocol/index.ts';
 import { appendFollowed } from '../../../../runtime/embedded/halt/lease-stream.ts';
 import { HaltRecordError, type HaltRegister } from '../../../../runtime/embedded/halt/register.ts';

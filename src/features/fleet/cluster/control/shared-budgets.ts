@@ -14,7 +14,7 @@ import {
   type SharedBudgets,
   type Spend,
   totalBudget,
-} from '../../../flow/core/budgets.ts';
+} from '../../../flow/core/limits/budgets.ts';
 
 export const READ_MS = 100;
 /** If a node's last reading is older than this, the node starts no handler that a budget covers. */

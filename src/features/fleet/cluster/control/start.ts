@@ -16,7 +16,7 @@ import { StoreError } from '../../../../core/ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
 import { pollHaltRecord } from '../../../../runtime/embedded/halt/poll.ts';
 import { retryDuringOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
-import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
+import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/limits/budgets.ts';
 import { WHOLE } from '../../../flow/core/plan.ts';
 import type { RunningFleet } from '../../types.ts';
 import { isLive } from '../roster.ts';

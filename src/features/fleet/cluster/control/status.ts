@@ -1,16 +1,16 @@
 /** Reads the status of a clustered fleet from its database, and asks its nodes for their health and metrics. */
 import { basename } from 'node:path';
-import { haltedState } from '../../../../core/protocol/halt-levels.ts';
+import { haltedState } from '../../../../core/protocol/halts/halt-levels.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { toHaltRow } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
 import type { ControlAnswer } from '../../../../runtime/embedded/index.ts';
 import type { UnreachedRegion } from '../../../../runtime/postgres/index.ts';
-import { type BudgetStatus, totalBudget } from '../../../flow/core/budgets.ts';
+import { type BudgetStatus, totalBudget } from '../../../flow/core/limits/budgets.ts';
 import { FLOW_ACTOR, WHOLE } from '../../../flow/core/plan.ts';
-import { readStatus, STATUS_TABLES } from '../../../flow/core/status.ts';
-import type { FlowHalt } from '../../../flow/halt-state.ts';
-import type { FlowSnapshot } from '../../../flow/inspect.ts';
+import { readStatus, STATUS_TABLES } from '../../../flow/core/reports/status.ts';
+import type { FlowHalt } from '../../../flow/inspection/halt-state.ts';
+import type { FlowSnapshot } from '../../../flow/inspection/inspect.ts';
 import { partitionCount, partitionHost } from '../../names.ts';
 import { mergeStatus } from '../../partition/status.ts';
 import type { ClusterClient } from '../client.ts';

@@ -6,7 +6,7 @@
 import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
-import { BUDGET_TABLE } from '../../../flow/core/budgets.ts';
+import { BUDGET_TABLE } from '../../../flow/core/limits/budgets.ts';
 import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
 
 const SELECT_PROGRESS = `

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import { masterKey } from '../../../../runtime/embedded/crypto/key-source.ts';
-import { rebuildStore } from '../../../../runtime/embedded/store/prune-closed.ts';
+import { rebuildStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from '../../../memory/cluster-key.ts';
 import { MEMORY_REALM } from '../../../memory/location.ts';
 import { rekeyMemory } from '../../../memory/maintenance.ts';

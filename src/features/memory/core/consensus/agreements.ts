@@ -11,10 +11,10 @@ import { type memory, memoryConsensus } from '../../../../core/contracts/index.t
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
 import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { baseScopeName } from '../access.ts';
-import type { EntryScope, EntryChanges } from '../entry-scope.ts';
+import { baseScopeName } from '../sharing/access.ts';
+import type { EntryScope, EntryChanges } from '../entries/entry-scope.ts';
 import { type MessageHandler, type MessageTurn, on, type MemoryPart, type Turn } from '../actor-part.ts';
-import type { ScopeRegistry } from '../scope-registry.ts';
+import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { type Group, memberIndex, type Proposal, buildProposal, slotId } from './group.ts';
 import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 

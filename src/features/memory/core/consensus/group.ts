@@ -5,7 +5,7 @@
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, hex, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
-import { factKey } from '../conflicts.ts';
+import { factKey } from '../entries/conflicts.ts';
 
 /** The kind of link from a proposal to the agreed memory that it replaces. */
 export const REPLACES = 'consensus:replaces';

@@ -8,7 +8,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
 import { mergeText } from '../../delivery/core/merges.ts';
-import { isQuestion } from '../../../../core/protocol/questions.ts';
+import { isQuestion } from '../../../../core/protocol/runs/questions.ts';
 import { withRunningLanes } from '../../core/lanes.ts';
 import { ATTEMPTS_MAX } from '../../core/record-size.ts';
 import { isBusy, isContender } from '../../core/records.ts';

@@ -3,7 +3,7 @@
  * that needs a halted agent waits. The run record lists the halted scopes in `held`.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { withAncestors } from '../../../../core/protocol/halt-order.ts';
+import { withAncestors } from '../../../../core/protocol/halts/halt-order.ts';
 
 /** Returns every scope that a halt can name to stop this agent. */
 export function agentScopes({ name, scopes = [] }: work.AgentSpec): readonly string[] {

@@ -4,7 +4,7 @@
  * slow to prepare the attempt's clone and another machine is idle, the attempt is moved ("stolen").
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { abortsWork } from '../../../../core/protocol/halt-levels.ts';
+import { abortsWork } from '../../../../core/protocol/halts/halt-levels.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { StagedAgents } from '../../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../../core/protocol/index.ts';

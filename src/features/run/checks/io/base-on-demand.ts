@@ -8,10 +8,10 @@ import { seedingCaches } from '../../../../shared/workspace/environment/build-ca
 import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
 import type { Checks, Measured, TreeOfRun } from './checker.ts';
 import { lacksKnownTests, rememberTests } from './known-tests.ts';
-import { narrowToTests } from './narrow-tests.ts';
+import { narrowToTests } from './selection/narrow-tests.ts';
 import { CheckRuns, runChecks } from './retry.ts';
-import { withRunnerCommand } from './runner-command.ts';
-import { checksStyle, inspectsFiles } from './script.ts';
+import { withRunnerCommand } from './selection/runner-command.ts';
+import { checksStyle, inspectsFiles } from './detection/script.ts';
 import { asTestCheck, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
 
 export interface BaseDemand {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, RunChecks } from './checker.ts';
-import { mayBuild } from './script.ts';
+import { mayBuild } from './detection/script.ts';
 import { textCache, verdictKey } from './verdict-cache.ts';
 import { summarizeVerdict, type Verdict } from './verdicts.ts';
 

@@ -11,8 +11,8 @@ import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
-import { redetectChecks, isDetected } from './redetect.ts';
-import { mayBuild } from './script.ts';
+import { redetectChecks, isDetected } from './detection/redetect.ts';
+import { mayBuild } from './detection/script.ts';
 import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
 import {
   asTestCheck,

@@ -15,10 +15,10 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { baselineOnDemand } from './base-on-demand.ts';
 import type { Checks, CoverageProbe } from './checker.ts';
-import { firstChecks } from './first-checks.ts';
+import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { CheckRuns } from './retry.ts';
-import { classifyCommand } from './script.ts';
+import { classifyCommand } from './detection/script.ts';
 import { Diagnosis } from './unusable.ts';
 import {
   type VerdictWithSpec,

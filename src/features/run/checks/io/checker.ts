@@ -15,9 +15,9 @@ import type { DependencyProblem } from '../../../../shared/workspace/environment
 import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/repository/checkout-pool.ts';
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
-import { redetectChecks, isDetected, treeOnDisk } from './redetect.ts';
+import { redetectChecks, isDetected, treeOnDisk } from './detection/redetect.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
-import { mayBuild } from './script.ts';
+import { mayBuild } from './detection/script.ts';
 import { withServices } from './service-locks.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
 import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';

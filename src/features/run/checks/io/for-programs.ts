@@ -12,5 +12,5 @@ export {
   type Narrowing,
   runnerOf,
   testFiles,
-} from './affected.ts';
+} from './selection/affected.ts';
 export { plain, readFindings, readTests, type TestReport } from './parse/index.ts';

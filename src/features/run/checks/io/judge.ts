@@ -7,7 +7,7 @@
  * change is required to fix.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { successors } from './redetect.ts';
+import { successors } from './detection/redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
 import { verdictDifferences, testsInState, type Verdict } from './verdicts.ts';

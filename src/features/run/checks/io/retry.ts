@@ -7,8 +7,8 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
-import { narrowToTests } from './narrow-tests.ts';
-import { withRunnerCommand } from './runner-command.ts';
+import { narrowToTests } from './selection/narrow-tests.ts';
+import { withRunnerCommand } from './selection/runner-command.ts';
 import { testsInState, type Verdict, verdictDifferences } from './verdicts.ts';
 
 export interface RetryRules {

@@ -12,13 +12,13 @@ import { childEnv, freePort } from '../../../../shared/workspace/environment/env
 import { languageEnv } from '../../../../shared/workspace/environment/languages.ts';
 import { editableHook, installHookCommand } from '../../../../shared/workspace/environment/languages-editable.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
-import { findFailingFiles } from './failing-files.ts';
-import { watchReports } from './junit-reports.ts';
+import { findFailingFiles } from './selection/failing-files.ts';
+import { watchReports } from './reports/junit-reports.ts';
 import { compileError, isLoadFailure } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
 import { parseOutput, type ParsedOutput } from './parse/index.ts';
 import { extractClues } from './sandbox-causes.ts';
-import { watchSarif, withScan } from './sarif-reports.ts';
+import { watchSarif, withScan } from './reports/sarif-reports.ts';
 import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {

@@ -7,9 +7,9 @@ import { basename, extname, isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { listFiles } from '../../../../shared/workspace/environment/ignored.ts';
 import { errorLines, MISSING, NOT_PERMITTED, OFFLINE, READ_ONLY, REFUSED, unsetVariable } from './error-messages.ts';
-import { dependenciesCommand, findJsPackages, findUninstalledPackages } from './packages.ts';
-import { pathInDirectory } from './projects.ts';
-import { programArgs, splitChain } from './script.ts';
+import { dependenciesCommand, findJsPackages, findUninstalledPackages } from './detection/packages.ts';
+import { pathInDirectory } from './detection/projects.ts';
+import { programArgs, splitChain } from './detection/script.ts';
 
 export type Cause = Omit<work.UnusableCheck, 'check'>;
 

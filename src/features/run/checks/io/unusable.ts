@@ -15,13 +15,13 @@ import {
 } from '../../../../shared/workspace/environment/ignored.ts';
 import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
-import { onPath } from './tools.ts';
+import { onPath } from './detection/tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { verdictKey } from './verdict-cache.ts';
 import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
-import { WORKFLOW } from './workflows.ts';
+import { WORKFLOW } from './detection/workflows.ts';
 
 const OUTPUT_LINES = 20;
 /** How many unusable checks have their output quoted. More would not fit in a record. */

@@ -3,7 +3,7 @@
  * people and tools identify the commit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { completionText, requirementsLeftText } from '../../../../core/protocol/completion.ts';
+import { completionText, requirementsLeftText } from '../../../../core/protocol/runs/completion.ts';
 import type { Completion } from '../../verdict/core/completion.ts';
 
 const SUBJECT_MAX = 72; // the length that git's tools show without truncation

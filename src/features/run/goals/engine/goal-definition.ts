@@ -5,7 +5,7 @@
 import { InvalidOptionError } from '../../../../core/kernel/errors.ts';
 import { inspect } from 'node:util';
 import { work } from '../../../../core/contracts/index.ts';
-import { validatorLibrary } from '../../../../core/protocol/schema.ts';
+import { validatorLibrary } from '../../../../core/protocol/schemas/schema.ts';
 import type { Goal, GoalDefinition, GoalPlan, GoalScene } from './goal-types.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { V8Reports, type V8Script, wasExecuted } from '../../checks/io/v8-reports.ts';
+import { V8Reports, type V8Script, wasExecuted } from '../../checks/io/reports/v8-reports.ts';
 import type { Mutant } from './operators.ts';
 
 export class MutantCoverage {

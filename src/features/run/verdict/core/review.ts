@@ -5,7 +5,7 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import { REVIEW_KINDS } from '../../../../core/protocol/run-options.ts';
+import { REVIEW_KINDS } from '../../../../core/protocol/runs/run-options.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { clip } from '../../core/record-size.ts';
 import { isDisproved } from './completion.ts';

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
-import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halts/halt-order.ts';
 import { failure, unwrap, ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';

@@ -1,5 +1,5 @@
 /** `skein thaw`: lifts the freezes of a target. Other halts stay in force. */
-import { isStoredHaltScope } from '../../../../core/protocol/halt-order.ts';
+import { isStoredHaltScope } from '../../../../core/protocol/halts/halt-order.ts';
 import { haltScope, thaw } from '../../../../operations/halts.ts';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';

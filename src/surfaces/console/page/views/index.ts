@@ -5,14 +5,14 @@
 
 // Inbox and halts
 export { HALT } from './halt.tsx';
-export { INBOX } from './inbox.tsx';
+export { INBOX } from './inbox/inbox.tsx';
 
 // Runs
-export { RUNS } from './runs.tsx';
+export { RUNS } from './runs/runs.tsx';
 
 // Fleets
-export { FLEETS } from './fleets.tsx';
-export { SEARCH } from './search.tsx';
+export { FLEETS } from './fleets/fleets.tsx';
+export { SEARCH } from './search/search.tsx';
 
 // Spending
 export { SPENDING } from './spending.tsx';
@@ -23,7 +23,7 @@ export { MEMORY } from './memory.tsx';
 export { POLICY } from './policy.tsx';
 
 // Mesh
-export { MESH } from './mesh.tsx';
+export { MESH } from './mesh/mesh.tsx';
 
 // Sign-in
 export { ACCESS } from '../access.tsx';

@@ -33,7 +33,7 @@ import {
   escapeInvisible,
 } from '../ui.ts';
 import { MemoryActions } from './memory-actions.tsx';
-import { userLink } from './search-results.tsx';
+import { userLink } from './search/search-results.tsx';
 import './memory.css';
 
 /** The most results that one search shows. */

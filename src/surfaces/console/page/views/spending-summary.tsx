@@ -19,7 +19,7 @@ import {
   useLive,
   type View,
 } from '../ui.ts';
-import { notices } from './fleets-parts.tsx';
+import { notices } from './fleets/fleets-parts.tsx';
 import './spending.css';
 
 type Amount = Schema<'SpendingAmount'>;

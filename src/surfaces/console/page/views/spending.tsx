@@ -1,6 +1,6 @@
 /** The Spending section of the console: what runs and fleets have spent, for a range of days and the filters in the URL. */
 import { type Area, escapeInvisible, link, linkHere, PageHeader, path, Select, type View, type ViewProps } from '../ui.ts';
-import { userLink } from './search-results.tsx';
+import { userLink } from './search/search-results.tsx';
 import { SPENDING_FILTERS, type SpendingFilter, SpendingSummary } from './spending-summary.tsx';
 
 export const SPENDING: Area = { views: { '/spending': SpendingView } };

@@ -1,0 +1,318 @@
+import { createHash, createPrivateKey, createPublicKey, sign, verify } from 'node:crypto';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { Crypto } from '../identity/crypto.ts';
+import { HaltLog } from './halt-log.ts';
+import {
+  authorityProblem,
+  type HaltAuthority,
+  type HaltOrder,
+  HALTS_ONLY,
+  isHaltScope,
+  orderProblem,
+  RESUME_LIFE,
+  signHaltOrder,
+  type SignedHaltOrder,
+  withAncestors,
+} from './halt-order.ts';
+import { SeedSigner } from '../identity/keys.ts';
+import { hex } from '../../kernel/index.ts';
+
+const PRIVATE = Buffer.from('302e020100300506032b657004220420', 'hex');
+const PUBLIC = Buffer.from('302a300506032b6570032100', 'hex');
+const never = (): never => {
+  throw new Error('not needed here');
+};
+const secret = (seed: Uint8Array): ReturnType<typeof createPrivateKey> =>
+  createPrivateKey({ key: Buffer.concat([PRIVATE, seed]), format: 'der', type: 'pkcs8' });
+const primitives: Crypto = {
+  hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
+  mac: never,
+  keyPair: (seed) => ({
+    publicKey: new Uint8Array(createPublicKey(secret(seed)).export({ format: 'der', type: 'spki' }).subarray(-32)),
+    secretKey: seed,
+  }),
+  sign: (key, bytes) => new Uint8Array(sign(null, bytes, secret(key))),
+  verify: (key, bytes, proof) =>
+    verify(null, bytes, createPublicKey({ key: Buffer.concat([PUBLIC, key]), format: 'der', type: 'spki' }), proof),
+  agreementKeyPair: never,
+  agree: never,
+  derive: never,
+  boxKey: never,
+  seal: never,
+  unseal: never,
+};
+
+const signer = (n: number): SeedSigner => new SeedSigner(new Uint8Array(32).fill(n), primitives);
+const [risk, compliance, machine, stranger] = [signer(1), signer(2), signer(3), signer(9)];
+const TWO: HaltAuthority = {
+  signers: [
+    { role: 'risk', publicKey: hex(risk.publicKey) },
+    { role: 'compliance', publicKey: hex(compliance.publicKey) },
+    { role: 'compliance', publicKey: hex(risk.publicKey) }, // one person with both roles is still one
+    { role: HALTS_ONLY, publicKey: hex(machine.publicKey) },
+  ],
+  resumeNeeds: 2,
+};
+const AT = 1_000_000;
+
+const halt = (epoch: number, scope = 'run/1', level: HaltOrder['level'] = 'HALTED'): HaltOrder => ({
+  epoch,
+  scope,
+  kind: 'halt',
+  level,
+  names: null,
+  share: 0,
+  by: 'operator:r/ann',
+  reason: 'drill',
+  at: AT,
+});
+const resume = (epoch: number, names: number, scope = 'run/1'): HaltOrder => ({
+  ...halt(epoch, scope),
+  kind: 'resume',
+  level: null,
+  names,
+  share: 10,
+});
+const stage = (epoch: number, names: number, share: number): HaltOrder => ({ ...resume(epoch, names), kind: 'stage', share });
+const by = (order: HaltOrder, ...who: (readonly [string, SeedSigner])[]): SignedHaltOrder => ({
+  order,
+  signatures: who.map(([role, key]) => signHaltOrder(order, role, key)),
+});
+const both = (order: HaltOrder): SignedHaltOrder => by(order, ['risk', risk], ['compliance', compliance]);
+const one = (order: HaltOrder): SignedHaltOrder => by(order, ['risk', risk]);
+const halted = (): HaltLog => {
+  const log = new HaltLog(TWO, primitives);
+  expect(log.admit(one(halt(1)), AT)).toBe(null);
+  return log;
+};
+
+describe('a halt is easy, a resume is hard', () => {
+  it('halts by any one authorised signer and by nobody else', () => {
+    const log = halted();
+    expect(log.inForce(['run/1']).map(({ level }) => level)).toEqual(['HALTED']);
+    expect(log.admit(by(halt(2), ['risk', stranger]), AT)).toMatchObject({ reason: 'bad-signature' });
+    expect(log.admit({ order: halt(2), signatures: [] }, AT)).toMatchObject({ reason: 'bad-signature' });
+    const [signed] = one(halt(2)).signatures;
+    expect(log.admit({ order: halt(2, 'global'), signatures: [signed!] }, AT)).toMatchObject({ reason: 'bad-signature' });
+  });
+
+  it('resumes by m people of different roles only, together or one after the other, while the first is fresh', () => {
+    const log = halted();
+    expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
+    expect(log.admit(by(resume(3, 1), ['compliance', risk]), AT)).toBe(null); // the same person in another role
+    expect(log.confirmed(1, AT)).toEqual({ roles: ['compliance'], needs: 2, until: AT + RESUME_LIFE });
+    expect(log.admit(by(resume(4, 1), ['halt', machine]), AT)).toMatchObject({ reason: 'denied' });
+    expect(log.admit(both(resume(4, 1)), AT + RESUME_LIFE + 1)).toMatchObject({ reason: 'expired' });
+    expect(log.inForce(['run/1'])).toHaveLength(1);
+    const later = AT + RESUME_LIFE + 1;
+    expect(log.admit(one({ ...resume(4, 1), at: later }), later)).toBe(null); // what was confirmed before it has lapsed
+    expect(log.endedBy(1)).toBe(null);
+    expect(log.admit(by({ ...resume(5, 1), at: later }, ['compliance', compliance]), later)).toBe(null);
+    expect([log.inForce(['run/1']), log.endedBy(1)]).toEqual([[], 5]);
+    expect(log.admit(both({ ...resume(6, 1), at: later }), later)).toMatchObject({ reason: 'duplicate' });
+  });
+
+  it('lets the person who froze thaw alone, and nobody else', () => {
+    const log = new HaltLog(TWO, primitives);
+    const thaw = (epoch: number): HaltOrder => ({ ...resume(epoch, 1), share: 100 });
+    expect(log.admit(one(halt(1, 'run/1', 'FROZEN')), AT)).toBe(null);
+    expect(log.admit(by(thaw(2), ['compliance', compliance]), AT)).toBe(null);
+    expect(log.inForce(['run/1'])).toHaveLength(1);
+    const other = new HaltLog(TWO, primitives);
+    other.admit(one(halt(1, 'run/1', 'FROZEN')), AT);
+    expect(other.admit(one(thaw(2)), AT)).toBe(null);
+    expect(other.inForce(['run/1'])).toEqual([]);
+    // A machine's own key pauses and goes on, but ends no freeze of a rule, whatever it calls itself.
+    const byMachine = (order: HaltOrder): SignedHaltOrder => by(order, [HALTS_ONLY, machine]);
+    const pause = { ...halt(3, 'run/1', 'FROZEN'), by: 'machine' };
+    const again = { ...thaw(4), names: 3, by: 'machine' };
+    for (const order of [pause, again]) expect(other.admit(byMachine(order), AT)).toBe(null);
+    expect(other.admit(byMachine({ ...pause, epoch: 5, by: 'rule command-rate' }), AT)).toBe(null);
+    const forged = { ...again, epoch: 6, names: 5, by: 'rule command-rate' };
+    expect(other.admit(byMachine(forged), AT)).toMatchObject({ reason: 'denied' });
+    expect(other.inForce(['run/1'])).toHaveLength(1);
+  });
+
+  it('hands the right to sign to others only by those who could resume, and forgets what was half confirmed', () => {
+    const log = halted();
+    const authority: HaltAuthority = { signers: [{ role: 'operator', publicKey: hex(stranger.publicKey) }], resumeNeeds: 1 };
+    const change = (epoch: number): HaltOrder => ({ ...halt(epoch, 'global'), kind: 'operators', level: null, authority });
+    expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
+    expect(log.admit(one(change(3)), AT)).toBe(null);
+    expect(log.authority).toBe(TWO);
+    expect(log.admit(by(change(4), ['compliance', compliance]), AT)).toBe(null);
+    expect(log.authority).toEqual(authority);
+    expect(log.confirmed(1, AT).roles).toEqual([]);
+    expect(log.admit(one(halt(5)), AT)).toMatchObject({ reason: 'bad-signature' });
+    expect(log.admit(by(resume(5, 1), ['operator', stranger]), AT)).toBe(null);
+    expect(log.inForce(null)).toEqual([]);
+  });
+
+  it('takes no operators who could never resume', () => {
+    const [a, b, c] = [signer(1), signer(2), signer(3)].map(({ publicKey }) => hex(publicKey)) as [string, string, string];
+    const of = (resumeNeeds: number, ...signers: (readonly [string, string])[]): string | null =>
+      authorityProblem({ resumeNeeds, signers: signers.map(([role, publicKey]) => ({ role, publicKey })) });
+    expect(of(1, ['operator', a])).toBe(null);
+    expect(of(1, [HALTS_ONLY, a])).toContain('can provide at most 0');
+    expect(of(2, ['risk', a], ['compliance', a])).toContain('can provide at most 1');
+    expect(of(2, ['risk', a], ['risk', b], ['compliance', a])).toBe(null);
+    expect(of(3, ['risk', a], ['ops', a], ['law', a], ['risk', b], ['risk', c])).toContain('can provide at most 2');
+    expect(of(1, ['Risk', a])).toContain('lower-case role');
+  });
+
+  it('names one halt of the same scope: never a wider one, never one that killed, never one that is not there', () => {
+    const log = halted();
+    expect(log.admit(both(resume(2, 1, 'global')), AT)).toMatchObject({ reason: 'denied' });
+    expect(log.admit(both(resume(2, 7)), AT)).toMatchObject({ reason: 'not-found' });
+    expect(log.admit(one(halt(2, 'run/1', 'KILLED')), AT)).toBe(null);
+    expect(log.admit(both(resume(3, 2)), AT)).toMatchObject({
+      reason: 'denied',
+      detail: expect.stringContaining('cannot be undone'),
+    });
+  });
+
+  it('refuses an old resume: it names its epoch and another halt', () => {
+    const log = halted();
+    const old = both(resume(2, 1));
+    expect(log.admit(old, AT)).toBe(null);
+    expect(log.admit(one(halt(3)), AT)).toBe(null);
+    expect(log.admit(old, AT)).toMatchObject({ reason: 'conflict' });
+    expect(log.inForce(['run/1'])).toHaveLength(1);
+  });
+
+  it('covers sub-agents with the agent that started them, and nothing beside it', () => {
+    expect(withAncestors(['global', 'run/1', 'agent/a/b/c']).toSorted()).toEqual(
+      ['agent/a', 'agent/a/b', 'agent/a/b/c', 'global', 'run/1'].toSorted(),
+    );
+    expect(withAncestors(['agent/ab'])).toEqual(['agent/ab']);
+  });
+
+  it('goes 10, 50, 100 after a resume, in this order and by one signer', () => {
+    const log = halted();
+    expect(log.admit(one(stage(2, 1, 50)), AT)).toMatchObject({ reason: 'denied' });
+    expect(log.admit(both(resume(2, 1)), AT)).toBe(null);
+    expect(log.stage(['run/1'])).toEqual({ share: 10, names: 1 });
+    expect(log.admit(one(stage(3, 1, 100)), AT)).toMatchObject({ reason: 'denied' });
+    expect(log.admit(one(stage(3, 1, 50)), AT)).toBe(null);
+    expect(log.admit(one(stage(4, 1, 100)), AT)).toBe(null);
+    expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
+  });
+
+  it('goes through the stages once, however many halts were resumed, and a thaw skips none', () => {
+    const log = halted();
+    const orders = [halt(2), resume(3, 1), resume(4, 2), halt(5, 'run/1', 'FROZEN'), { ...resume(6, 5), share: 100 }];
+    for (const order of orders) expect(log.admit(both(order), AT)).toBe(null);
+    expect(log.stage(['run/1'])).toEqual({ share: 10, names: 2 });
+    for (const order of [stage(7, 2, 50), stage(8, 2, 100)]) expect(log.admit(one(order), AT)).toBe(null);
+    expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
+  });
+
+  it('halts everything for an order that cannot be believed', () => {
+    const log = new HaltLog(TWO, primitives);
+    log.distrust(1, 'row 1 was changed', AT);
+    expect(log.inForce(['global'])).toMatchObject([{ level: 'HALTED', order: { by: 'the halt record' } }]);
+  });
+
+  it('after any orders holds every halt that no sufficient resume named', () => {
+    const step = fc.record({
+      kind: fc.constantFrom('halt', 'halt', 'one', 'both'),
+      scope: fc.constantFrom('global', 'run/1'),
+      names: fc.integer({ min: 1, max: 6 }),
+      skew: fc.constantFrom(0, 0, 0, -1, 1),
+    });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
+        const log = new HaltLog(TWO, primitives);
+        const live = new Map<number, string>();
+        for (const { kind, scope, names, skew } of steps) {
+          const epoch = log.epoch + 1 + skew;
+          if (kind === 'halt') {
+            const taken = log.admit(one(halt(epoch, scope)), AT) === null;
+            expect(taken).toBe(skew === 0);
+            if (taken) live.set(epoch, scope);
+          } else {
+            const order = resume(epoch, names, scope);
+            const taken = log.admit(kind === 'both' ? both(order) : one(order), AT) === null;
+            expect(taken).toBe(skew === 0 && live.get(names) === scope);
+            if (taken && kind === 'both') live.delete(names);
+          }
+          const held = log.inForce(['global', 'run/1']).map(({ order }) => order.epoch);
+          expect(held.toSorted((a, b) => a - b)).toEqual([...live.keys()].toSorted((a, b) => a - b));
+        }
+      }),
+      { numRuns: 60, seed: 5 },
+    );
+  });
+});
+
+describe('a log that follows the one of another machine', () => {
+  const plain = { level: null, names: null, share: 0, scope: 'global' } as const;
+  const follow = (epoch: number, authority?: HaltAuthority): HaltOrder => ({
+    ...halt(epoch),
+    ...plain,
+    kind: 'follow',
+    ...(authority === undefined ? {} : { authority }),
+  });
+  const relay = (epoch: number, relayed: SignedHaltOrder): SignedHaltOrder =>
+    by({ ...halt(epoch), ...plain, kind: 'relay', relayed }, [HALTS_ONLY, machine]);
+  const there: HaltAuthority = { signers: [{ role: 'boss', publicKey: hex(stranger.publicKey) }], resumeNeeds: 1 };
+  const boss = (order: HaltOrder): SignedHaltOrder => by(order, ['boss', stranger]);
+  const following = (): HaltLog => {
+    const log = new HaltLog(TWO, primitives);
+    expect(log.admit(by(follow(1, there), [HALTS_ONLY, machine]), AT)).toBeNull();
+    return log;
+  };
+
+  it('has stages only for work that began before the resume arrived, whatever the other clock says', () => {
+    const log = following();
+    expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
+    expect(log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT)).toBeNull();
+    expect(log.stage(['global'], AT)).toEqual({ share: 10, names: 2 });
+    expect(log.stage(['global'], AT + 1)).toEqual({ share: 100, names: null });
+  });
+
+  it('is halted by it, and only what was signed there ends that', () => {
+    const log = following();
+    expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
+    expect(log.inForce(null)).toMatchObject([{ level: 'HALTED', order: { epoch: 2, scope: 'global' } }]);
+    expect(log.admit(both(resume(3, 2, 'global')), AT)).toMatchObject({ reason: 'denied' });
+    expect(log.admit(relay(3, both(resume(2, 1, 'global'))), AT)).toMatchObject({ reason: 'bad-signature' });
+    const smuggled = { ...resume(3, 2, 'global'), relayed: boss(resume(2, 1, 'global')) };
+    expect(log.admit(by(smuggled, [HALTS_ONLY, machine]), AT)).toMatchObject({ reason: 'invalid' });
+    expect(log.admit(relay(3, boss(resume(2, 1, 'global'))), AT)).toBeNull();
+    expect([log.inForce(null), log.stage(['global'])]).toEqual([[], { share: 10, names: 2 }]);
+    expect(log.admit(both(stage(4, 2, 50)), AT)).toMatchObject({ reason: 'denied' }); // of run/1, not of all
+    expect(log.admit(both({ ...stage(4, 2, 50), scope: 'global' }), AT)).toBeNull(); // each machine goes back in its own stages
+  });
+
+  it('knows no run of the other machine by its own number, and halts by itself as before', () => {
+    const log = following();
+    expect(log.admit(relay(2, boss(halt(1, 'run/1'))), AT)).toBeNull();
+    expect(log.inForce(null)).toEqual([]);
+    expect(log.admit(both(halt(3, 'run/1')), AT)).toBeNull();
+    expect(log.admit(relay(4, boss(resume(2, 1, 'run/1'))), AT)).toBeNull();
+    expect(log.inForce(null)).toHaveLength(1);
+  });
+
+  it('takes as many to stop following as to end a halt, and then what was halted can be ended here', () => {
+    const log = following();
+    expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
+    expect(log.admit(by(follow(3), ['risk', risk]), AT)).toBeNull();
+    expect(log.followed).not.toBeNull();
+    expect(log.admit(by(follow(4), ['compliance', compliance]), AT)).toBeNull();
+    expect(log.followed).toBeNull();
+    expect(log.inForce(null)).toHaveLength(1);
+    expect(log.admit(both(resume(5, 2, 'global')), AT)).toBeNull();
+    expect(log.inForce(null)).toEqual([]);
+  });
+});
+
+it('refuses a scope without a slash, but keeps a stored order for it valid', () => {
+  expect(['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope)).toEqual([
+    'global',
+    'mesh',
+    'agent/s',
+  ]);
+  expect([orderProblem(halt(1, 'agents')), orderProblem(resume(2, 1, 'agents'))]).toEqual([null, null]);
+});

@@ -1,0 +1,83 @@
+import { Type } from 'typebox';
+import { expect, it } from 'vitest';
+import { A, B, hostName, makeRealm, T0 } from '../../../../test/core/protocol/realm.ts';
+import type { Id } from '../../kernel/index.ts';
+import { openCrypto } from '../../../runtime/embedded/index.ts';
+import { issueCertificate } from './certificate.ts';
+import { defineContract } from '../schemas/contract.ts';
+import { makeEnvelope } from '../transport/envelope.ts';
+import { revokeKey } from './membership.ts';
+import { SenderAuthenticator } from './sender-authentication.ts';
+
+const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), { signing: 'each' });
+
+it("a message with its author's own signature is believed for its ttl and the skew, wherever it is brought, and no longer", async () => {
+  const realm = makeRealm((await openCrypto()).crypto);
+  const key = realm.member(hostName(A), 1);
+  const speakers = (host: string): SenderAuthenticator =>
+    new SenderAuthenticator({ ring: realm.ring, host: hostName(host), contract: () => Stop, signer: () => key });
+  const spoken = { id: 'a'.repeat(32) as Id, source: hostName(A), time: T0, subject: '', audience: 'agent:test/x', ttl: 1000 };
+  const from = speakers(A);
+  const signed = from.sign(makeEnvelope(Stop, { why: 'drill' }, spoken), T0);
+  if (!signed.ok) expect.unreachable();
+  const signature = from.findSignature(signed.envelope)!;
+  const brought = { ...signed.envelope, place: { host: hostName(B), epoch: 7 } };
+  const heard = (at: number, what = brought): string | undefined =>
+    speakers(B).checkSender(what, hostName(A), signature, false, at)?.reason;
+  expect([T0 - 2001, T0 - 2000, T0 + 3000, T0 + 3001].map((at) => heard(at))).toEqual([
+    'expired',
+    undefined,
+    undefined,
+    'expired',
+  ]);
+  expect(heard(T0, { ...brought, audience: 'agent:test/y' })).toBe('bad-signature');
+});
+
+const AGENT = 'agent:test/ada';
+const Note = defineContract('test.event.note.v1', Type.Null());
+
+/** A third host, to which others show certificates of the agent, each under a key of its own. */
+async function listener() {
+  const realm = makeRealm((await openCrypto()).crypto);
+  const speakers = new SenderAuthenticator({
+    ring: realm.ring,
+    host: hostName('cccccccccccc'),
+    contract: () => Note,
+    signer: () => realm.authority,
+  });
+  const note = makeEnvelope(Note, null, { id: 'a'.repeat(32) as Id, source: AGENT, time: T0, subject: '', audience: '' });
+  return {
+    ...realm,
+    shown: (host: string, fill: number, until: number) => {
+      const key = realm.member(AGENT, fill);
+      const certificate = issueCertificate({ agent: AGENT, host: hostName(host), kinds: ['event'], from: T0, until }, key);
+      expect(speakers.addCertificate(certificate, hostName(host), T0)).toBe(null);
+      return key;
+    },
+    retried: (at: number) => speakers.verify(note, true, at)?.reason,
+    heard: (host: string, at: number) => speakers.checkSender(note, hostName(host), null, false, at)?.reason,
+  };
+}
+
+it('a certificate that was shown counts no longer than the key that signed it', async () => {
+  const { ring, authority, shown, heard } = await listener();
+  const key = shown(A, 1, T0 + 60_000);
+  expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
+  expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
+});
+
+it('a dead letter is not handed in again once no key of its sender counts', async () => {
+  const { ring, authority, shown, retried } = await listener();
+  for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries())
+    ring.apply(revokeKey({ member: AGENT, from: T0 + 5 + n, about: key.id }, authority), T0);
+  expect([retried(T0 + 5), retried(T0 + 6)]).toEqual([undefined, 'bad-signature']);
+});
+
+it('an agent that moved is heard from both hosts, each for as long as its own last certificate says', async () => {
+  const { shown, heard } = await listener();
+  shown(A, 1, T0 + 1000);
+  shown(B, 2, T0 + 1000);
+  shown(B, 3, T0 + 60_000);
+  expect([heard(A, T0), heard(B, T0), heard('dddddddddddd', T0)]).toEqual([undefined, undefined, 'bad-signature']);
+  expect([heard(A, T0 + 3000), heard(B, T0 + 3000)]).toEqual(['expired', undefined]);
+});

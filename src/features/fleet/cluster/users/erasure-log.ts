@@ -1,0 +1,87 @@
+/**
+ * The log in PostgreSQL from which each node keeps its copy of the list of erasures. Its *version* grows with each erasure and
+ * each start of a node, so it orders the copies, and falls when a restore has lost an erasure.
+ */
+import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
+import type { KeyRow } from '../../keys/key-rows.ts';
+import { KeyTable } from '../../keys/key-table.ts';
+import { formatNote, noteId } from '../../users/erasure-file.ts';
+import { findRevocations, missingRevocationRows } from '../../users/revocations.ts';
+import type { ChatNote, ErasureNote, RevocationNote } from '../../users/types.ts';
+import { hasTable, migrateErasures } from './erasure-table.ts';
+
+// A component of its own, because a node of version 0.4.0 refuses a later version of `erasure`.
+const MIGRATIONS = [
+  `CREATE TABLE skein.erasure_head (fleet text PRIMARY KEY, version bigint NOT NULL, settled_at bigint NOT NULL);
+   CREATE TABLE skein.erasure_log (fleet text, id text, version bigint NOT NULL, note text NOT NULL, is_pending boolean NOT NULL, PRIMARY KEY (fleet, id));
+   CREATE TABLE skein.erasure_copy (fleet text, node text, position text NOT NULL, PRIMARY KEY (fleet, node))`,
+];
+
+/** `settledAt` is when the list was last supplied after a restore, or 0. */
+export type LogHead = Readonly<Record<'version' | 'settledAt', number>>;
+
+export async function createErasureLog(database: Database, fleet: string): Promise<void> {
+  await migrateErasures(database);
+  await migrate(database, 'erasure-log', MIGRATIONS);
+  await database.query('INSERT INTO skein.erasure_head VALUES ($1, 0, 0) ON CONFLICT DO NOTHING', [fleet]);
+}
+
+export async function readLogHead(database: Queryable, fleet: string): Promise<LogHead> {
+  const query = 'SELECT version::float8, settled_at::float8 AS "settledAt" FROM skein.erasure_head WHERE fleet = $1';
+  return (await database.query<LogHead>(query, [fleet]))[0] ?? { version: 0, settledAt: 0 };
+}
+
+/** Raises the version, also without notes. The head's row lock makes versions visible in their order. */
+export async function appendToLog(database: Database, fleet: string, notes: readonly (ErasureNote | ChatNote)[]): Promise<void> {
+  await database.query(
+    `WITH head AS (UPDATE skein.erasure_head SET version = version + 1 WHERE fleet = $1 RETURNING version)
+     INSERT INTO skein.erasure_log SELECT $1, id, version, note, false FROM head, unnest($2::text[], $3::text[]) AS given (id, note)
+     ON CONFLICT (fleet, id) DO UPDATE SET version = excluded.version`,
+    [fleet, notes.map(noteId), notes.map(formatNote)],
+  );
+}
+
+export async function readLog(
+  database: Database,
+  fleet: string,
+  { after = -1, isPending = false }: { readonly after?: number; readonly isPending?: boolean } = {},
+): Promise<{ readonly erasures: ErasureNote[]; readonly chats: ChatNote[] }> {
+  const query = 'SELECT note FROM skein.erasure_log WHERE fleet = $1 AND version > $2 AND is_pending >= $3';
+  const exists = await hasTable(database, 'erasure_log');
+  const rows = exists ? await database.query<{ note: string }>(query, [fleet, after, isPending]) : [];
+  const notes = rows.map(({ note }) => JSON.parse(note) as ErasureNote | ChatNote);
+  return { erasures: notes.filter((note) => !('chat' in note)), chats: notes.filter((note) => 'chat' in note) };
+}
+
+export async function addPendingChats(database: Database, fleet: string, chats: readonly ChatNote[]): Promise<void> {
+  await database.query(
+    `INSERT INTO skein.erasure_log SELECT DISTINCT ON (id) $1::text, id, 0, note, true FROM unnest($2::text[], $3::text[]) AS given (id, note)
+     ON CONFLICT (fleet, id) DO UPDATE SET is_pending = true`,
+    [fleet, chats.map(noteId), chats.map(formatNote)],
+  );
+}
+
+export async function clearPendingChats(database: Database, fleet: string, chats: readonly ChatNote[]): Promise<void> {
+  const query = 'UPDATE skein.erasure_log SET is_pending = false WHERE fleet = $1 AND id = ANY ($2::text[])';
+  await database.query(query, [fleet, chats.map(noteId)]);
+}
+
+/** Adds those of `known` that the key registry lacks. Returns the revocations that it had before. */
+export async function mergeRevocations(
+  database: Database,
+  fleet: string,
+  known: readonly RevocationNote[],
+): Promise<RevocationNote[]> {
+  // Only the names of ended keys are needed, of which a large mesh has few.
+  const query = `WITH ended AS (SELECT id, value FROM skein.member_key WHERE fleet = $1 AND id LIKE 'key/%')
+    SELECT id, value FROM ended UNION ALL
+    SELECT id, value FROM skein.member_key WHERE fleet = $1 AND id LIKE 'name/%'
+      AND (id = ANY ($2::text[]) OR 'key/' || split_part(split_part(value, '"key":"', 2), '"', 1) IN (SELECT id FROM ended))`;
+  const names = known.flatMap(({ members }) => members.map((name) => `name/${name}`));
+  const exists = await hasTable(database, 'member_key');
+  const found = exists ? await database.query<Record<'id' | 'value', string>>(query, [fleet, names]) : [];
+  const stored = found.map(({ id, value }): KeyRow => [id, JSON.parse(value) as KeyRow[1]]);
+  const missing = missingRevocationRows(stored, known);
+  if (missing.length > 0) await KeyTable.merge(database, fleet, missing);
+  return findRevocations(stored);
+}

@@ -1,0 +1,162 @@
+/**
+ * Recognises a restored database until the list of erasures has been supplied. A database stores its own identity,
+ * so a backup has the identity of the database that it was taken from.
+ *
+ * A restored dump has other oids or another system identifier. Recovery from an archive only starts a new timeline, and so does a
+ * failover. The difference is that nodes keep running through a failover, so a node that saw the old timeline records the new one.
+ *
+ * Version 0.3.0 stored no identity, but its restored dump shows in the order of the tables' oids. A disk snapshot keeps the
+ * identity, and shows only to a node whose state directory is ahead of it.
+ */
+import { SkeinError } from '../../../../core/kernel/index.ts';
+import { type Database, fleetHeads, migrateHistory } from '../../../../runtime/postgres/index.ts';
+import { contradictsWitness, nodeWitnessPath } from '../../../../runtime/postgres/witness.ts';
+import { createErasureLog, type LogHead, readLog } from './erasure-log.ts';
+import { hasPendingErasures, hasTable } from './erasure-table.ts';
+import type { OwnRegion } from '../regions/start.ts';
+import type { ClusterNode } from '../types.ts';
+
+const COPY = `SELECT 'skein.schema_version'::regclass::oid || '/' || oid AS value FROM pg_database WHERE datname = current_database()`;
+const SERVER = 'SELECT system_identifier::text AS value FROM pg_control_system()';
+const TIMELINE = 'SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) AS value';
+/** Skein creates `schema_version` before any other table, and a dump creates tables in the order of their names. */
+const IS_FROM_DUMP = `SELECT 1 WHERE 'skein.cluster_fleet'::regclass::oid < 'skein.schema_version'::regclass::oid`;
+const HAS_USERS = `SELECT 1 FROM skein.host host JOIN skein.record record ON record.host = host.id
+  WHERE host.realm = 'flow' AND split_part(host.name, '/', 1) = $1 AND record.room = 'flow' AND record."table" = 'user'
+    AND record.key > 'user/'::bytea AND record.key < 'user0'::bytea LIMIT 1`;
+/** Only a member that joined with a token has the field `issuedAt`. */
+const HAS_MEMBERS = `SELECT 1 FROM skein.member_key WHERE fleet = $1 AND value LIKE '%"issuedAt":%' LIMIT 1`;
+const STORED = 'SELECT copy, server, timeline FROM skein.erasure_origin WHERE fleet = $1 AND region = $2';
+/** In the column `copy`, which then matches no database. */
+const RESTORED = 'restored';
+/** In the column `region`, for the fleet's main database. */
+const MAIN = '';
+
+/** A part is null if the server does not reveal it, as some managed services do not. */
+type Identity = Readonly<Record<'copy' | 'server' | 'timeline', string | null>>;
+
+export function describeRestore({ name }: Database): string {
+  return (
+    `PostgreSQL at ${name} was restored or copied, so what was erased or revoked after its backup may be back: ` +
+    'run skein forget --apply FILE with the newest output of skein forget --list, or skein forget --none if there was nothing'
+  );
+}
+
+export async function hasUsersOrMembers(database: Database, fleet: string): Promise<boolean> {
+  return (await hasRows(database, 'record', HAS_USERS, fleet)) || hasRows(database, 'member_key', HAS_MEMBERS, fleet);
+}
+
+/** For readers that bypass the nodes: throws while the database may have the data of erased users. It writes nothing. */
+export async function refuseUnerasedData(database: Database, fleet: string): Promise<void> {
+  const [stored] = (await hasTable(database, 'erasure_origin')) ? await database.query<Identity>(STORED, [fleet, MAIN]) : [];
+  const isRestored = differingParts(stored, await readIdentity(database)).length > 0;
+  if (isRestored && (await hasRows(database, 'record', HAS_USERS, fleet)))
+    throw new SkeinError('unavailable', describeRestore(database), { retryable: true });
+  if ((await hasPendingErasures(database, fleet)) || (await readLog(database, fleet, { isPending: true })).chats.length > 0)
+    throw new SkeinError('unavailable', `the fleet ${fleet} has yet to repeat its erasures after a restore: start a node`, {
+      retryable: true,
+    });
+}
+
+/** Records that the fleet's databases lack no erasure. The nodes of a region record the identity of its database again. */
+export async function markErasuresApplied(database: Database, fleet: string): Promise<void> {
+  await createErasureLog(database, fleet);
+  const { copy, server, timeline } = await readIdentity(database);
+  await database.query('UPDATE skein.erasure_head SET settled_at = greatest(settled_at + 1, $2) WHERE fleet = $1', [
+    fleet,
+    Date.now(),
+  ]);
+  await database.query(
+    `WITH regions AS (DELETE FROM skein.erasure_origin WHERE fleet = $1 AND region <> $2)
+     INSERT INTO skein.erasure_origin VALUES ($1, $2, $3, $4, $5)
+     ON CONFLICT (fleet, region) DO UPDATE SET copy = $3, server = $4, timeline = $5`,
+    [fleet, MAIN, copy, server, timeline],
+  );
+}
+
+/** Checks a node's main database, or that of its region. */
+export class RestoreCheck {
+  readonly database: Database;
+  readonly #node: ClusterNode;
+  readonly #region: string;
+  /** The identity that this node last found to match the stored one. */
+  #matched: Identity | null = null;
+
+  constructor(node: ClusterNode, region: OwnRegion | null) {
+    this.database = (region ?? node).database;
+    this.#node = node;
+    this.#region = region?.name ?? MAIN;
+  }
+
+  /** Tells the other nodes of a restore that has kept the identity, unless the list was supplied since `head` was read. */
+  async markRestored(head: LogHead): Promise<void> {
+    await this.#node.database.query(
+      `INSERT INTO skein.erasure_origin SELECT fleet, $2, $3 FROM skein.erasure_head WHERE fleet = $1 AND settled_at = $4 FOR UPDATE
+       ON CONFLICT (fleet, region) DO UPDATE SET copy = $3`,
+      [this.#node.fleet.name, this.#region, RESTORED, head.settledAt],
+    );
+  }
+
+  async isRestored(): Promise<boolean> {
+    const { database: main, fleet } = this.#node;
+    const key = [fleet.name, this.#region];
+    const now = await readIdentity(this.database);
+    const [stored] = await main.query<Identity>(STORED, key);
+    if (stored === undefined && this.#region === MAIN && (await this.#isEarlierDump())) {
+      await this.markRestored({ version: 0, settledAt: 0 });
+      return true;
+    }
+    const isFailover = this.#matched?.timeline === stored?.timeline;
+    if (differingParts(stored, now).some((part) => part !== 'timeline' || !isFailover)) {
+      this.#matched = null;
+      return true;
+    }
+    const identity = {
+      copy: now.copy,
+      server: now.server ?? stored?.server ?? null,
+      timeline: now.timeline ?? stored?.timeline ?? null,
+    };
+    if (identity.copy !== stored?.copy || identity.server !== stored.server || identity.timeline !== stored.timeline)
+      await main.query(
+        'INSERT INTO skein.erasure_origin VALUES ($1, $2, $3, $4, $5) ON CONFLICT (fleet, region) DO UPDATE SET server = $4, timeline = $5',
+        [...key, identity.copy, identity.server, identity.timeline],
+      );
+    if (now.timeline !== null) this.#matched = identity;
+    return false;
+  }
+
+  async contradictsWitness(): Promise<boolean> {
+    const { home, fleet } = this.#node;
+    await migrateHistory(this.database);
+    return contradictsWitness(this.database, fleet.name, nodeWitnessPath(home, fleet.name));
+  }
+
+  /** A fleet that is new in a restored database has no history yet. */
+  async #isEarlierDump(): Promise<boolean> {
+    if ((await this.database.query(IS_FROM_DUMP)).length === 0) return false;
+    await migrateHistory(this.database);
+    return (await fleetHeads(this.database, this.#node.fleet.name)).some(({ length }) => length > 0);
+  }
+}
+
+function differingParts(stored: Identity | undefined, now: Identity): (keyof Identity)[] {
+  const parts = ['copy', 'server', 'timeline'] as const;
+  return parts.filter((part) => stored?.[part] != null && now[part] !== null && stored[part] !== now[part]);
+}
+
+async function hasRows(database: Database, table: string, query: string, fleet: string): Promise<boolean> {
+  return (await hasTable(database, table)) && (await database.query(query, [fleet])).length > 0;
+}
+
+async function readIdentity(database: Database): Promise<Identity> {
+  const read = async (query: string): Promise<string> => (await database.query<{ value: string }>(query))[0]!.value;
+  const unlessOutage = (error: unknown): null => {
+    if (error instanceof SkeinError && error.retryable) throw error;
+    return null;
+  };
+  return {
+    copy: await read(COPY),
+    server: await read(SERVER).catch(unlessOutage),
+    timeline: await read(TIMELINE).catch(unlessOutage),
+  };
+}

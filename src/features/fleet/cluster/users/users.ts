@@ -1,0 +1,182 @@
+/**
+ * Erases and exports an end user's data in a cluster. The data is spread over several *holders*: the partitions, each node's own
+ * files and memory replicas, and the backlogs of messages that were queued while the fleet was down. Each partition and each node
+ * does its own part, because regions have their own databases.
+ */
+import { dirname } from 'node:path';
+import { ClosedError, errorMessage } from '../../../../core/kernel/index.ts';
+import { PolicyFiles } from '../../../../runtime/embedded/policy/files.ts';
+import { askOwnNode, finishErasures, userFields, userMethods, type UserService } from '../../users/methods.ts';
+import { findUndeletedChats } from '../../users/delete-thread.ts';
+import { readRepeatable } from '../../users/erasure-file.ts';
+import type { NodeData } from '../../users/node-data.ts';
+import type { ErasureNotes, Holders, NodeTask } from '../../users/types.ts';
+import type { ClusterNode, NodePlugin } from '../types.ts';
+import type { Partitions } from '../../partition/start.ts';
+import type { FleetDefinition } from '../../types.ts';
+import { completeErasures, repeatErasures } from '../../users/erase.ts';
+import { type JobRequest, Jobs, runJob } from '../../users/jobs.ts';
+import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
+import { recordPath } from '../node-record.ts';
+import { clearPendingChats, readLog } from './erasure-log.ts';
+import type { RestoreGuard } from './restore-guard.ts';
+
+const NODE_TIMEOUT_MS = 120_000;
+
+export async function hasErasuresToRepeat(node: ClusterNode): Promise<boolean> {
+  const { erasures, chats } = await readPending(node);
+  return erasures.length + chats.length > 0;
+}
+
+export function startUsers(
+  node: ClusterNode,
+  definition: FleetDefinition,
+  { users: partitions, otherFleets, withdraw, collectForErasure }: Partitions,
+  guard: RestoreGuard,
+  { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
+): NodePlugin & { readonly methods: UserService; start(resume: () => void): Promise<void> } {
+  const { home } = node;
+  const directory = dirname(recordPath(home, definition.name));
+  const jobs = new Jobs();
+  // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
+  // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
+  const askNode = (name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<unknown> =>
+    runJob(async (job) => {
+      const answer = await node.ask({ node: name }, { ...request, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
+      if (!answer.ok) throw new Error(answer.detail);
+      return answer['slice'];
+    });
+  const rejectAsDown = (): Promise<never> =>
+    Promise.reject(new Error('it is down, and erases its own files when it next starts'));
+  // Lists the current holders. Asking a dead node fails at once.
+  const holders = async (): Promise<Holders> => ({
+    fleet: definition.name,
+    others: otherFleets,
+    partitions: partitions(),
+    nodes: (await node.nodes()).map(({ name, state }) => ({
+      name: `the node ${name}`,
+      isDown: state === 'dead',
+      ask: state === 'dead' ? rejectAsDown : (task) => askNode(name, { verb: 'user', task }),
+    })),
+    backlogs,
+    fields: userFields(definition),
+    isCluster: true,
+  });
+  const own = {
+    home,
+    fleet: definition.name,
+    directory,
+    memories,
+    senders: [...senders, { withdraw }],
+    userBlobs: [{ collectForErasure }],
+  };
+  /** Erases the memories that a restore has brought back. An id stays pending if only another region's replica has it. */
+  const forgetPending = async (): Promise<string[]> => {
+    const ids = await readPendingMemories(node.database, definition.name);
+    const unreached: string[] = [];
+    for (const replica of ids.length === 0 ? [] : memories) {
+      const { gone = [], kept = [] } = (await (await replica.settled())?.users.forgetAgain(ids)) ?? {};
+      await clearPendingMemories(node.database, definition.name, gone);
+      for (const { id, message } of kept) unreached.push(`the memory ${id} was not erased: ${message}`);
+    }
+    return unreached;
+  };
+  const forgetPendingEverywhere = async (): Promise<string[]> => {
+    if ((await readPendingMemories(node.database, definition.name)).length === 0) return [];
+    const running = (await node.nodes()).filter(({ state }) => state !== 'dead');
+    const answers = running.map(({ name }) =>
+      (askNode(name, { verb: 'forget-pending' }) as Promise<string[]>).catch((error: unknown) => [
+        `the node ${name} was not reached: ${errorMessage(error)}`,
+      ]),
+    );
+    return [...new Set((await Promise.all(answers)).flat())];
+  };
+  const performOwn = async (task: NodeTask): Promise<unknown> => {
+    const result = await askOwnNode(own, task);
+    if (task.do === 'note-chat') await guard.copy.append([task.chat]);
+    if (task.do === 'note' && task.phase === 'begin') await guard.copy.append([task.erasure]);
+    return result;
+  };
+  const clearCompleted = async (): Promise<void> => {
+    const { chats } = await readPending(node);
+    const undeleted = new Set(await findUndeletedChats(partitions(), chats));
+    await clearPendingChats(
+      node.database,
+      definition.name,
+      chats.filter((chat) => !undeleted.has(chat)),
+    );
+    await clearPendingErasures(node.database, definition.name, await completeErasures(partitions()));
+  };
+  const service = userMethods(holders);
+  const close = node.serve({
+    'forget-pending': async (request) => ({
+      ok: true,
+      slice: await jobs.answer(request as unknown as JobRequest, forgetPending),
+    }),
+    'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
+    user: async (request) => ({
+      ok: true,
+      slice: await jobs.answer(request as unknown as JobRequest, () => performOwn(request['task'] as NodeTask)),
+    }),
+  });
+  const warn = (detail: string): void => node.report('warn', detail);
+  /**
+   * Brings this node's erasures in line with the cluster's, in two steps:
+   * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
+   * time.
+   * 2. It repeats the erasures that this node had `listed` at its start but the database has lost, as after a restore.
+   *
+   * The node's memory replica catches up by itself.
+   */
+  const catchUp = async (listed: ErasureNotes | null): Promise<void> => {
+    try {
+      guard.copy.noteMissed(await completeErasures(partitions()));
+    } catch (error) {
+      if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
+      return;
+    }
+    if (listed !== null) await finishErasures(directory, holders, warn, listed);
+  };
+  return {
+    close,
+    methods: {
+      ...service,
+      async performUserTask(task) {
+        const result = await service.performUserTask(task);
+        if (task.do !== 'repeat') return result;
+        await clearCompleted();
+        return [...(result as string[]), ...(await forgetPendingEverywhere())];
+      },
+    },
+    /**
+     * Waits for the pending erasures. Any others are repeated in the background. `resume` lets handlers run: once the erased users'
+     * messages are cancelled, their compensations must finish.
+     */
+    async start(resume) {
+      for (const detail of await forgetPending()) warn(`an erasure is incomplete: ${detail}`);
+      await guard.waitUntil(async () => {
+        if (!(await hasErasuresToRepeat(node))) return null;
+        const waits = 'the node waits for the erasures that a restore has undone';
+        try {
+          const unreached = await repeatErasures(await holders(), await readPending(node), true);
+          await clearCompleted();
+          resume();
+          if (await hasErasuresToRepeat(node)) return [waits, ...unreached.slice(0, 1)].join(': ');
+          for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+          return null;
+        } catch (error) {
+          return `${waits}: ${errorMessage(error)}`;
+        }
+      });
+      resume();
+      // Read the list before the application can add to it, because an erasure in progress looks like an interrupted one.
+      const listed = readRepeatable(directory);
+      if (Object.keys(userFields(definition)).length > 0 || listed !== null) void catchUp(listed);
+    },
+  };
+}
+
+async function readPending({ database, fleet }: ClusterNode): Promise<Required<ErasureNotes>> {
+  const { chats } = await readLog(database, fleet.name, { isPending: true });
+  return { erasures: await readPendingErasures(database, fleet.name), chats };
+}

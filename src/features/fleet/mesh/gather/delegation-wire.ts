@@ -1,0 +1,27 @@
+/** The requests with which a client starts and follows a task of `mesh.delegate`. */
+import type { TraceContext } from '../../../../core/ports/index.ts';
+import type { GatherChoice, GatherOptions } from '../../../../platform/gather-types.ts';
+import type { JobRequest } from '../../users/jobs.ts';
+
+/** A client repeats this request until it has the whole result. */
+export interface DelegateRequest extends JobRequest {
+  readonly op: 'delegate';
+  readonly wait: true;
+  readonly task: Task;
+}
+
+/** Asks who got the task with this key. The answer is null until a member is chosen. */
+export interface AssignmentRequest {
+  readonly op: 'assignment';
+  readonly key: string;
+}
+
+export interface Task {
+  readonly key: string;
+  readonly text: string;
+  readonly from: string;
+  readonly choice: GatherChoice;
+  readonly admission: Pick<GatherOptions, 'priority' | 'approvedBy'>;
+  readonly timeoutMs: number;
+  readonly trace?: TraceContext | undefined;
+}

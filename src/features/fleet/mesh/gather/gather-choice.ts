@@ -1,0 +1,193 @@
+/**
+ * Chooses the members of a gather that has a `choice`, as those of `broadcast`, `ask` and `delegate` do. Each node ranks its own
+ * members and lists only its best `count`. The node that was asked keeps the best `count` of those lists. With random ranks that is
+ * a uniform sample of the whole mesh, for which no node has to send all its members.
+ */
+import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
+import type { GatherChoice, GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
+import type { AgentStatus } from '../../../flow/core/index.ts';
+import type { Agent } from '../../../flow/index.ts';
+import type { Answerers } from './answerers.ts';
+import { selectorNames } from '../cascade.ts';
+import type { MemberTask, Veto } from '../guard.ts';
+import { handlingMember } from '../members/member-info.ts';
+import type { MeshMember } from '../types.ts';
+
+// The terms of a rank for a task, from the weakest to the strongest. The latency class adds 0 to 5, and chance less than 1.
+const CANDIDATE = 10;
+const BUSY = 10_000;
+const TRIPPED = 1e10;
+const UNRANKED = 1e11;
+const PERSON = 1e12;
+
+type TargetRefusal = NonNullable<GatherTarget['refusal']>;
+type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
+  Partial<Pick<MeshMember, 'sector' | 'cluster'>>;
+
+/** What one gather chooses from. */
+export interface ChoiceSource {
+  readonly request: GatherRequest;
+  readonly choice: GatherChoice;
+  readonly ended: AbortSignal;
+  readonly createVeto: (task: MemberTask) => Promise<Veto>;
+  /** By name, what the tasks that this node has given out, or may give out, add to a member's rank. */
+  readonly loads: Map<string, number>;
+}
+
+/** Identifies a member in the whole mesh. */
+export function memberKey(name: string, node: string | null | undefined): string {
+  return `${name} ${node ?? ''}`;
+}
+
+/** Returns the test of whether a member matches all selectors of the choice. */
+export function isChosen({ members, labels = {}, capability, failed }: GatherChoice): (member: Selectable) => boolean {
+  const named = new Set(members);
+  const wanted = Object.entries(labels);
+  const isCapable = (member: Selectable): boolean =>
+    member.labels['capability'] === capability ||
+    [...member.offers, ...member.actions].some((type) => type === capability || type.split('.')[2] === capability);
+  return (member) =>
+    (named.size === 0 || named.has(`class/${member.class}`) || selectorNames(member).some((name) => named.has(name))) &&
+    wanted.every(([key, value]) => member.labels[key] === value) &&
+    (capability === undefined || isCapable(member)) &&
+    (failed === undefined || (member.idempotent && !failed.includes(memberKey(member.name, member.node))));
+}
+
+export function noMemberError(type: string, { members = [], labels = {}, capability }: GatherChoice): SkeinError {
+  const selectors = [
+    ...(members.length === 0 ? [] : [members.join(' or ')]),
+    ...Object.entries(labels).map((label) => label.join('=')),
+    ...(capability === undefined ? [] : [`the capability ${capability}`]),
+  ];
+  const which = selectors.length === 0 ? '' : ` that matches ${selectors.join(' and ')}`;
+  const exported = type.split('.')[2]!.replace(/^./, (letter) => letter.toUpperCase());
+  return new SkeinError(
+    'no-members',
+    `no member${which} offers ${type}: import ${exported} from skein/fleet, and add it to the offers of an agent or of joinMesh`,
+  );
+}
+
+/** Chooses among the members that have joined this node. `toTargets` makes targets of the members that its argument lists. */
+export async function chooseJoined(
+  source: ChoiceSource,
+  joined: Answerers,
+  toTargets: (chosen: Answerers) => Promise<GatherTarget[]>,
+): Promise<GatherTarget[]> {
+  const { request, choice } = source;
+  const matching = (await joined.list(request.type, {})).filter(isChosen(choice));
+  if (matching.length === 0) return [];
+  const veto = await source.createVeto(memberTask(request));
+  const findRefusal = ({ name, state, breaker, role }: MeshMember): TargetRefusal | undefined => {
+    if (state !== 'up') return { code: 'no-members', reason: 'it is quarantined' };
+    if (request.admission !== undefined && breaker !== 'closed' && !(breaker === 'half-open' && role === 'lead'))
+      return { code: 'no-members', reason: 'its circuit breaker is open' };
+    return denial(veto(name));
+  };
+  const ranked = matching.map((member) => ({ member, rank: rankOf(source, member, 0) })).toSorted(byRank);
+  const ranks: Map<string, number> = new Map();
+  const refused: GatherTarget[] = [];
+  // Policies are evaluated only until enough members are found.
+  for (const { member, rank } of ranked) {
+    if (ranks.size === choice.count) break;
+    const refusal = findRefusal(member);
+    if (refusal === undefined) ranks.set(member.name, rank);
+    else refused.push(refusedTarget(member, refusal));
+  }
+  // Tasks that are delegated at the same moment should go to different members, so being a candidate counts a little.
+  if (choice.isTask === true) for (const name of ranks.keys()) addLoad(source, name, CANDIDATE);
+  const targets = await toTargets({ ...joined, list: () => Promise.resolve(matching.filter(({ name }) => ranks.has(name))) });
+  const available = targets.map((target): GatherTarget => ({
+    ...target,
+    rank: ranks.get(target.name)!,
+    call(signal) {
+      if (choice.isTask === true) addLoad(source, target.name, BUSY);
+      return target.call(signal);
+    },
+  }));
+  const denied = refused.filter(({ refusal }) => refusal!.code !== 'no-members');
+  // One refused member is enough to explain why there is nobody to choose.
+  return [...available, ...(choice.count === undefined ? denied : [...denied, ...refused].slice(0, 1))];
+}
+
+/**
+ * Makes the final choice, among the fleet's agents (each with its target) and the members that the nodes have listed.
+ *
+ * @throws SkeinError with the code `no-members`, `denied` or `over-budget` if nobody can be chosen.
+ */
+export async function chooseTargets(
+  source: ChoiceSource,
+  agents: readonly (readonly [Agent, GatherTarget])[],
+  readStatus: () => Promise<{ readonly agents: readonly AgentStatus[] }>,
+  listed: readonly GatherTarget[],
+): Promise<GatherTarget[]> {
+  const { request, choice } = source;
+  const matches = isChosen(choice);
+  const matching = agents.filter(([agent]) => matches(handlingMember(agent)));
+  const [veto, status] =
+    matching.length === 0 ? [] : await Promise.all([source.createVeto({ ...memberTask(request), canWait: true }), readStatus()]);
+  const ownTargets = matching.map(([agent, target]): GatherTarget => {
+    const member = handlingMember(agent);
+    const own = status?.agents.find(({ name }) => name === member.name);
+    const refusal =
+      denial(veto?.(member.name) ?? null) ??
+      (own?.budget?.exhausted === true
+        ? { code: 'over-budget', reason: `the budget of the agent ${member.name} is exhausted` }
+        : undefined);
+    if (refusal !== undefined) return refusedTarget(member, refusal);
+    const busy = own === undefined ? 0 : own.waiting + own.running + own.suspended + own.awaitingApproval;
+    return { ...target, rank: rankOf(source, { ...member, breaker: own?.breaker === undefined ? 'closed' : 'open' }, busy) };
+  });
+  // A node of an earlier release lists all its members, with only their names and labels.
+  const others = listed.flatMap((target): GatherTarget[] => {
+    if (target.rank !== undefined) return [target];
+    const { name, node = null, labels = {}, idempotent } = target;
+    const known = { name, node, labels, idempotent, sector: `sector/${node}`, offers: [request.type] };
+    const rank = Math.random() + (choice.isTask === true ? UNRANKED : 0);
+    return matches({ ...known, kind: 'joined', actions: [], class: null }) ? [{ ...target, rank }] : [];
+  });
+  const all = [...ownTargets, ...others];
+  if (all.length === 0) throw noMemberError(request.type, choice);
+  if (choice.count === undefined) return all.map((target) => (target.refusal ? refusedTarget(target, target.refusal) : target));
+  const chosen = all
+    .filter(({ refusal }) => refusal === undefined)
+    .toSorted(byRank)
+    .slice(0, choice.count);
+  for (const target of chosen) if (choice.isTask === true && ownTargets.includes(target)) addLoad(source, target.name, CANDIDATE);
+  if (chosen.length > 0) return chosen;
+  const { name, refusal } = all.find((target) => target.refusal!.code !== 'no-members') ?? all[0]!;
+  throw new SkeinError(refusal!.code, `no selected member that offers ${request.type} is available; ${name}: ${refusal!.reason}`);
+}
+
+/** `busy` is the number of open messages of an agent. */
+function rankOf({ choice, loads }: ChoiceSource, member: MeshMember, busy: number): number {
+  if (choice.isTask !== true) return Math.random();
+  const latency = Math.max(0, 'ABCDEF'.indexOf(member.class ?? 'A')) + (member.kind === 'person' ? PERSON : 0);
+  return Math.random() + latency + (loads.get(member.name) ?? 0) + busy * BUSY + (member.breaker === 'closed' ? 0 : TRIPPED);
+}
+
+/** Adds to a member's rank until the gather has ended. */
+function addLoad({ loads, ended }: ChoiceSource, name: string, load: number): void {
+  if (ended.aborted) return;
+  loads.set(name, (loads.get(name) ?? 0) + load);
+  ended.addEventListener('abort', () => {
+    const left = loads.get(name)! - load;
+    if (left === 0) loads.delete(name);
+    else loads.set(name, left);
+  });
+}
+
+function refusedTarget({ name, node }: Pick<GatherTarget, 'name' | 'node'>, refusal: TargetRefusal): GatherTarget {
+  return { name, node, idempotent: false, rank: 0, refusal, call: () => Promise.reject(new Error(refusal.reason)) };
+}
+
+function denial(reason: string | null): TargetRefusal | undefined {
+  return reason === null ? undefined : { code: 'denied', reason };
+}
+
+function memberTask({ id, type, data }: GatherRequest): MemberTask {
+  return { id, type, payload: data as Json };
+}
+
+function byRank(a: Pick<GatherTarget, 'rank'>, b: Pick<GatherTarget, 'rank'>): number {
+  return a.rank! - b.rank!;
+}

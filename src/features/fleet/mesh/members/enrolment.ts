@@ -1,0 +1,110 @@
+/**
+ * Compares the members that the key registry has enrolled with those that are connected. For an action the root does that, at the
+ * instant of the invitation. This file serves the other requests, and the clusters that still have a node of version 0.4.0.
+ */
+import { SkeinError } from '../../../../core/kernel/index.ts';
+import type {
+  ActRequest,
+  Coordinator,
+  EnrolledSelection,
+  MemberScope,
+  MemberSelection,
+  SurveyAnswer,
+  SurveyRequest,
+} from '../../../mesh/core/index.ts';
+import { findAway } from '../../../mesh/core/members/presence.ts';
+import type { KeyRegistry } from '../../keys/registry.ts';
+import { hasLabels } from '../current-values.ts';
+import type { MeshLink } from '../link.ts';
+import { publicMembers } from './member-info.ts';
+import type { ActResult, MeshMember } from '../types.ts';
+
+type Survey = (selection: MemberSelection, mode: Pick<SurveyRequest, 'away' | 'grouped'>) => Promise<SurveyAnswer>;
+
+export class Enrolment {
+  readonly #registry: KeyRegistry;
+  readonly #link: MeshLink | undefined;
+  readonly #coordinator: Coordinator;
+  readonly #survey: Survey;
+
+  constructor(registry: KeyRegistry, link: MeshLink | undefined, coordinator: Coordinator, survey: Survey) {
+    this.#registry = registry;
+    this.#link = link;
+    this.#coordinator = coordinator;
+    this.#survey = survey;
+  }
+
+  /** The names of the selected enrolled members. */
+  select({ action, offer, contract, capability, members, labels }: EnrolledSelection): string[] {
+    const named = members && new Set(members);
+    const selected: string[] = [];
+    for (const group of this.#registry.state.enrolled(Date.now())) {
+      const types = [...group.actions, ...group.offers];
+      const capabilities = [group.labels['capability'], ...types, ...types.map((type) => type.split('.')[2])];
+      const hasContract = allows(group.actions, action) && allows(group.offers, offer) && allows(types, contract);
+      if (!hasContract || !allows(capabilities, capability) || !hasLabels(group.labels, labels)) continue;
+      for (const name of group.names) if (named?.has(name) !== false) selected.push(name);
+    }
+    return selected;
+  }
+
+  /** The selected enrolled members that are not connected, or were not when a gather found the `listed` ones available. */
+  async findAway(selection: EnrolledSelection, listed?: readonly { readonly name: string }[]): Promise<readonly string[]> {
+    if (this.#link !== undefined) await this.#registry.refresh().catch(() => {}); // in an outage, the last reading has to do
+    const enrolled = this.select(selection);
+    if (enrolled.length === 0) return [];
+    if (listed !== undefined) {
+      const unlisted = findAway(enrolled, [namesOf(listed)]);
+      return findAway(unlisted, [namesOf((await this.#list({ members: unlisted })).filter(isKeptOut))]);
+    }
+    if (this.#link === undefined) return findAway(enrolled, [this.#coordinator.names()]);
+    const answer = this.#link.isUpgraded() ? await this.#survey({ members: [] }, { away: selection }) : null;
+    return answer?.away ?? findAway(enrolled, [namesOf(await this.#list({}))]);
+  }
+
+  /** Runs an action with only what a root or a sector of version 0.4.0 understands: listings and names. */
+  async actAmongEarlierNodes(
+    { requireAll = false, ...request }: ActRequest,
+    scope: MemberScope,
+    conduct: (request: ActRequest) => Promise<ActResult>,
+  ): Promise<ActResult> {
+    const { action } = request;
+    if (request.keep !== undefined)
+      throw new SkeinError(
+        'unavailable',
+        `${action} was not started, because a node runs a version of Skein that cannot keep an action: upgrade every node first`,
+      );
+    await this.#registry.refresh();
+    const enrolled = this.select({ ...scope, action });
+    if (enrolled.length === 0) return { ...(await conduct(request)), away: [] };
+    const connected = await this.#list({ action, labels: scope.labels ?? {} });
+    const up = namesOf(connected.filter(({ state }) => state === 'up'));
+    const result = await conduct(
+      requireAll ? { ...request, members: [...(request.members ?? up), ...findAway(enrolled, [up])] } : request,
+    );
+    // A member may have come or gone since the listing. A result that names everyone who was invited shows that.
+    const isComplete = request.outcomes !== 'exceptions' && request.members === undefined;
+    const invited = result.members.filter(({ node }) => node !== null);
+    return {
+      ...result,
+      away: findAway(enrolled, [namesOf(invited), namesOf(isComplete ? connected.filter(isKeptOut) : connected)]),
+    };
+  }
+
+  async #list(selection: MemberSelection): Promise<MeshMember[]> {
+    if (selection.members?.length === 0) return [];
+    return (await this.#survey(selection, { grouped: true })).members.flatMap((info) => publicMembers(info, true));
+  }
+}
+
+function allows(declared: readonly (string | undefined)[], wanted: string | undefined): boolean {
+  return wanted === undefined || declared.includes(wanted);
+}
+
+function isKeptOut({ state, breaker }: MeshMember): boolean {
+  return state !== 'up' || breaker !== 'closed';
+}
+
+function namesOf(members: readonly { readonly name: string }[]): Set<string> {
+  return new Set(members.map(({ name }) => name));
+}

@@ -1,0 +1,97 @@
+/** Keeps the members of `joinMesh` from committing an action again for a fleet that has forgotten it, as after a restore. */
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { errorMessage, StorageError } from '../../../../core/kernel/index.ts';
+import type { HostOperation } from '../../../mesh/core/index.ts';
+import { CommitLog, type Execution, repeatMessage } from '../../remote/commit-log.ts';
+
+/** A fleet may let an idempotency key expire after a day, which it counts from a moment before the members prepare. */
+const KEY_MS = 86_400_000 - 60_000;
+
+export interface CommitLogPlace {
+  readonly fleet: string;
+  readonly directory: string;
+  /** Whether the user chose the directory. Only then is it created, and are its ids required and kept beyond a day. */
+  readonly isChosen: boolean;
+}
+
+interface OpenRun {
+  readonly execution: Execution;
+  /** Why no member may take part, or null. */
+  refusal: string | null;
+  /** The write of the id. It is undefined before the decision to commit, and null once it has ended. It never rejects. */
+  writing?: Promise<void> | null;
+}
+
+export class JoinedCommits {
+  readonly #place: CommitLogPlace | undefined;
+  readonly #log: CommitLog;
+  readonly #runs = new Map<string, OpenRun>();
+  #hasWarned = false;
+
+  /** Without a place, the ids are kept in memory only. */
+  constructor(place: CommitLogPlace | undefined) {
+    this.#place = place;
+    const leniency =
+      place?.isChosen === true ? undefined : { keepMs: KEY_MS, onStorageError: (error: unknown) => this.#warn(error) };
+    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`), leniency);
+  }
+
+  async load(): Promise<void> {
+    if (this.#place === undefined) return;
+    const { directory, isChosen } = this.#place;
+    try {
+      if (isChosen) await mkdir(directory, { recursive: true, mode: 0o700 });
+      await this.#log.reload();
+    } catch (cause) {
+      const advice = 'Set commitLog to another directory, or to false';
+      throw new StorageError(`joinMesh: cannot open the commit log in ${directory}: ${errorMessage(cause)}. ${advice}`, {
+        cause,
+      });
+    }
+  }
+
+  /** Called before members prepare. */
+  open({ id, run }: HostOperation): void {
+    if (this.#runs.has(run)) return;
+    const execution = { fleet: this.#place?.fleet ?? '', id, run, begunAt: Date.now() };
+    this.#runs.set(run, { execution, refusal: this.#log.isRepeat(execution) ? repeatMessage(id) : null });
+  }
+
+  refusal(run: string): string | null {
+    return this.#runs.get(run)?.refusal ?? null;
+  }
+
+  /** Starts to store the id. Call it when the decision to commit arrives, so that the write is over by the target time. */
+  store(run: string): void {
+    const open = this.#runs.get(run);
+    if (open === undefined || open.writing !== undefined) return;
+    // An earlier connection may have got a decision since this one prepared.
+    if (this.#log.isRepeat(open.execution)) open.refusal = repeatMessage(open.execution.id);
+    const written = open.refusal === null ? this.#log.add(open.execution) : null;
+    open.writing =
+      written?.catch((error: unknown) => void (open.refusal = errorMessage(error))).finally(() => (open.writing = null)) ?? null;
+  }
+
+  /** Calls `commit` once the id is stored or the run is refused, unless the run has ended meanwhile. */
+  whenStored(run: string, commit: () => void): void {
+    this.store(run);
+    const writing = this.#runs.get(run)?.writing ?? null;
+    if (writing === null) commit();
+    else void writing.then(() => this.#runs.has(run) && commit());
+  }
+
+  close(run: string): void {
+    this.#runs.delete(run);
+  }
+
+  /** Does not use `onError`, where a program may treat every error as fatal. */
+  #warn(error: unknown): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    process.emitWarning(
+      `joinMesh: the ids of commits are kept only in memory, so a restarted member may repeat an action after a restore: ${errorMessage(error)}. Set commitLog to a writable directory`,
+      'SkeinWarning',
+    );
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Finds the failed operations behind the error that ends a handler, including one that the handler had caught. Once it has started
+ * another operation, as a `finally` block does, that failure stays stored. Every later run then throws it again, so only a
+ * retry that discards it can get further.
+ */
+import type { EndedEntry, StepLog, StepRequest } from '../core/index.ts';
+
+/** How many nested errors are examined. */
+const ERRORS_MAX = 64;
+/** The longest value that the option `from` of a retry accepts. */
+const FROM_CHARS_MAX = 200;
+
+export interface RethrownFailure {
+  /** The name of the step or call that failed. */
+  readonly step: string;
+  /** The value of the option `from` with which a retry runs it again. */
+  readonly from: string;
+}
+
+interface FailedRun {
+  readonly log: StepLog;
+  readonly started: ReadonlyMap<number, unknown>;
+  send(request: StepRequest): Promise<boolean>;
+}
+
+/** Where each error is stored that a handler has received from a step or call. Handlers may share errors, through a cache. */
+const origins = new WeakMap<object, { readonly entry: EndedEntry; readonly log: StepLog }>();
+
+export function noteFailure(error: unknown, entry: EndedEntry, log: StepLog): void {
+  if (typeof error === 'object' && error !== null) origins.set(error, { entry, log });
+}
+
+/** Finds the stored failure that is `thrown`, one of its causes, or one of the errors that it aggregates. */
+export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | undefined {
+  const errors = [thrown];
+  try {
+    for (const error of errors) {
+      if (typeof error !== 'object' || error === null) continue;
+      const origin = origins.get(error);
+      if (origin?.log === log) return { step: origin.entry.name, from: retryStart(origin.entry, log) };
+      const { cause, errors: aggregated } = error as Partial<AggregateError>;
+      errors.push(...[cause, ...(Array.isArray(aggregated) ? aggregated : [])].slice(0, ERRORS_MAX - errors.length));
+    }
+  } catch {
+    // A getter threw, so the error is not one of ours.
+  }
+  return undefined;
+}
+
+/**
+ * Tells the actor which failed operations ended the attempt, and returns whether there were any. `failures` are those that the
+ * handler has received but not acted on. There are two requests:
+ * - `forget`, for a step that may be retried: the next attempt runs it again.
+ * - `blame`, for a failed call or a step that must not be retried: the failure stays stored until the dead letter is retried.
+ */
+export function reportFailures(execution: FailedRun, failures: EndedEntry[]): boolean {
+  for (const entry of execution.log.undelivered.values())
+    if (entry.error !== undefined && execution.started.has(entry.at)) failures.push(entry);
+  execution.log.undelivered.clear();
+  const positions: number[] = [];
+  for (const { at, error } of failures)
+    if (error!.kind !== 'step' || error!.isFinal === true || error!.isExhausted === true) positions.push(at);
+    else void execution.send({ do: 'forget', at });
+  if (positions.length > 0) void execution.send({ do: 'blame', positions });
+  return failures.length > 0;
+}
+
+/** A name selects the first operation that has it. If that may be another one, its number keeps finished work from repeating. */
+function retryStart({ at, name }: EndedEntry, log: StepLog): string {
+  const isShared = [...log.operations.values()].some((other) => other.name === name && other.at !== at);
+  return isShared || name.length > FROM_CHARS_MAX ? `#${at + 1}` : name;
+}

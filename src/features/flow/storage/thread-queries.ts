@@ -1,0 +1,71 @@
+/** The questions that a chat asks about its threads (see `core/threads.ts`), and their answers. */
+import type { Attributes } from '../core/input-options.ts';
+import { createHash } from 'node:crypto';
+
+const SLICE_CHARS = 2_000_000;
+
+/** `user` is a `userKey`, and `key` an ordering key. */
+export type ThreadQuery = { readonly agent: string } & (
+  | { readonly read: 'list'; readonly user: string }
+  /** With `isBrief`, the answer has only the first message. Without `hasAllEntries`, it has no entry that `isKept`. */
+  | {
+      readonly read: 'thread';
+      readonly key: string;
+      readonly user: string;
+      readonly hasAllEntries?: boolean;
+      readonly isBrief?: boolean;
+    }
+  | { readonly read: 'stream'; readonly key: string; readonly id: string }
+);
+
+/** A range of an answer's JSON text, with the length and the hash of the whole. */
+export type ThreadSlice = Readonly<{ text: string; length: number; hash: string }>;
+
+export type ReadThreads = <T>(query: ThreadQuery) => Promise<T>;
+
+export type ListedThread = Readonly<{ name: string; at: number }>;
+
+export type ThreadMessage = Readonly<{ id: string; at: number; state: string; attributes: Attributes }>;
+
+/** A thread's state is a list with an entry for each message. `isKept` says that a stream of the thread has its content too. */
+export interface ThreadEntry {
+  readonly id: string;
+  readonly isKept?: true;
+}
+
+export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
+  /** The user's messages, oldest first. */
+  readonly messages: readonly ThreadMessage[];
+  readonly entries: readonly Entry[];
+  /** The ids of the entries that are known to be the user's. */
+  readonly own: readonly string[];
+  /** Whether another user has written the state. */
+  readonly isShared: boolean;
+}
+
+/** Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the same for a repeated request. */
+export type ThreadDeletion = Readonly<{ job: string; user: string; ids: readonly string[]; owners: readonly string[] }>;
+
+/** What a handler can read, by its `ctx.message`. A run without a host has no entry. `flush` stores what it has written. */
+export const runThreads: WeakMap<object, { readonly read: ReadThreads; flush(): Promise<void> | null }> = new WeakMap();
+
+/** Fetches the answer slice by slice. It starts again if the thread changes meanwhile. */
+export async function joinSlices<T>(ask: (from: number) => Promise<ThreadSlice>): Promise<T> {
+  let whole = await ask(0);
+  /* oxlint-disable no-await-in-loop -- slice by slice */
+  while (whole.text.length < whole.length) {
+    const next = await ask(whole.text.length);
+    whole = next.hash === whole.hash ? { ...whole, text: whole.text + next.text } : await ask(0);
+  }
+  /* oxlint-enable no-await-in-loop */
+  return JSON.parse(whole.text) as T;
+}
+
+export function sliceAnswer(answer: unknown, from: number): ThreadSlice {
+  const text = JSON.stringify(answer);
+  return {
+    text: text.slice(from, from + SLICE_CHARS),
+    length: text.length,
+    hash: createHash('sha256').update(text).digest('hex'),
+  };
+}

@@ -1,0 +1,108 @@
+/**
+ * Makes the running instances of one agent replicate each other's memory. Each host announces itself in the shared coordination
+ * store. When it sees another host's announcement for the same agent, it lets that host replicate (`letHold`) the agent's scope
+ * and the scope `universal`.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { hex, errorMessage } from '../../../core/kernel/index.ts';
+import { warn } from '../../../platform/callbacks.ts';
+import type { RecordSource, Register } from '../../../core/ports/index.ts';
+import type { Memory } from '../client/client.ts';
+import type { ScopeSettings } from '../core/index.ts';
+import { MemoryRefused } from '../errors.ts';
+import { hostIdFromAddress } from '../names.ts';
+import type { MemoryOptions } from '../options.ts';
+
+const PREFIX = 'memory/instance/';
+const REFRESH_MS = 1000;
+
+interface Announcement {
+  /** A hash of the agent's name, because the coordination store is not encrypted. */
+  readonly agent: string;
+  readonly address: string;
+  readonly key: string;
+  readonly region: string | null;
+  /**
+   * The public keys of the other hosts whose operations this host holds, which an instance must accept in order to sync with it.
+   * There are two lists: for the agent's scope, and for `universal`.
+   */
+  readonly authors: readonly (readonly string[])[];
+}
+
+/**
+ * Announces this host and watches for other instances. Once the announcement is written, it resolves with a function that stops
+ * watching.
+ */
+export async function followInstances(
+  memory: Memory,
+  register: Register,
+  records: RecordSource,
+  { home, config, nats }: MemoryOptions,
+): Promise<() => void> {
+  const { address, keys } = memory.identity;
+  const scopes = [`agent/${memory.agent.slice(memory.agent.indexOf('/') + 1)}`, 'universal'];
+  const own = {
+    agent: createHash('sha256').update(memory.agent).digest('hex'),
+    address,
+    key: hex(keys.publicKey),
+    region: config?.region ?? null,
+  };
+  let announced = '';
+  let isStopped = false;
+  let queue: Promise<void> = Promise.resolve();
+  const enqueue = (task: () => Promise<void>): Promise<void> =>
+    (queue = queue
+      .then(() => (isStopped ? undefined : task()))
+      .catch((error: unknown) => {
+        if (!isStopped) warn(`the memory of ${memory.agent} cannot sync with its other instances: ${errorMessage(error)}`);
+      }));
+
+  const announce = async (): Promise<void> => {
+    const authors = scopes.map((scope) => {
+      const { replicas = [], authors: others = [] } = (records.get('scope', scope) ?? {}) as Partial<ScopeSettings>;
+      return [...new Set([...replicas.map(({ key }) => key), ...others])].toSorted();
+    });
+    const value = JSON.stringify({ ...own, authors } satisfies Announcement);
+    if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
+  };
+
+  const addReplica = async (other: Announcement): Promise<void> => {
+    if (other.agent !== own.agent || other.address === address) return;
+    if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
+    for (const [i, scope] of scopes.entries()) {
+      // oxlint-disable-next-line no-await-in-loop -- each is one commit
+      await memory.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
+        // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
+        if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
+      });
+    }
+  };
+
+  const unwatch = register.watch(PREFIX, ({ value }) => {
+    if (value !== null) void enqueue(() => addReplica(JSON.parse(value) as Announcement));
+  });
+  // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
+  const timer = setInterval(() => void enqueue(announce), REFRESH_MS).unref();
+  await enqueue(announce);
+  await queue; // wait for the instances that the watch has reported so far
+  return () => {
+    isStopped = true;
+    clearInterval(timer);
+    unwatch();
+  };
+}
+
+/** Writes a key by compare-and-swap. Returns false if it was changed concurrently. */
+function put(register: Register, key: string, value: string): Promise<boolean> {
+  return new Promise((resolve, reject) =>
+    register.read(key, (error, entry) => {
+      if (error !== null) return reject(error);
+      if (entry?.value === value) return resolve(true);
+      register.swap(key, entry?.revision ?? 0, value, (failed, swapped) =>
+        failed === null ? resolve(swapped?.ok === true) : reject(failed),
+      );
+    }),
+  );
+}

@@ -1,0 +1,76 @@
+/**
+ * Functions that the memory's client uses for replication: adding a peer as a replica of a scope, waiting to become a member of a
+ * federation, and waiting for messages to be delivered.
+ */
+import { host as hosts, type memory } from '../../../core/contracts/index.ts';
+import { TimeoutError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import type { ScopeSettings } from '../core/index.ts';
+import { MemoryRefused } from '../errors.ts';
+import type { MemoryRecords } from '../records.ts';
+import { ANSWER_MS } from '../client/requests.ts';
+import type { MemoryHost } from '../shared/link.ts';
+
+export const SETTLE_POLL_MS = 5;
+const DELIVERED_MS = 5000;
+
+type Replicate = typeof memory.ReplicateIntent extends Contract<infer T> ? T : never;
+
+/**
+ * Builds the request that adds a peer as a replica of a scope, and accepts the operations of `options.authors` (public keys) in
+ * it. Returns null if the scope already has the peer and those authors. Throws if the scope is restricted to `options.region` and
+ * this host's region, `ownRegion`, differs.
+ */
+export function buildAddReplicaRequest(
+  records: MemoryRecords,
+  ownRegion: string | null,
+  scope: string,
+  peerInfo: { readonly address: string; readonly key: string; readonly region: string | null },
+  options: { readonly authors?: readonly string[]; readonly region?: string | null },
+): Replicate | null {
+  const { address, key, region } = peerInfo;
+  const { authors = [], region: requiredRegion = null } = options;
+  if (requiredRegion !== null && requiredRegion !== ownRegion) {
+    throw new MemoryRefused(
+      'region',
+      `${scope} is restricted to region ${requiredRegion}, but this host is in ${ownRegion ?? 'no region'}`,
+    );
+  }
+  const settings = (records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
+  const { replicas = [], authors: known = [] } = settings;
+  const all = [...new Set([...known, ...authors])];
+  const isPeer = replicas.some(({ host }) => host === address);
+  if (isPeer && all.length === known.length) return null;
+  const peer = isPeer ? [] : [{ host: address, key, region }];
+  const settingsUpdate = {
+    replicas: [...replicas, ...peer],
+    authors: all,
+    ...(requiredRegion === null ? {} : { region: requiredRegion }),
+  };
+  return { scope, ...settingsUpdate };
+}
+
+export async function waitForMembership(records: MemoryRecords, federation: string, agent: string, host: string): Promise<void> {
+  // After the federation has admitted the agent, the membership record still has to arrive by sync. Until then the federation's
+  // scope can be neither read nor written.
+  for (const until = Date.now() + ANSWER_MS; ;) {
+    const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
+    if (members?.some((one) => one.agent === agent && one.host === host) === true) return;
+    if (Date.now() > until)
+      throw new TimeoutError(`${federation} admitted ${agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
+  }
+}
+
+/** Resolves when the peer has acknowledged all messages, or after five seconds. */
+export async function outboxEmptied(host: MemoryHost, peer: string): Promise<void> {
+  for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
+    const question: hosts.HostQuestion = { kind: 'outbox' };
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    const { peers } = (await host.ask(hosts.HOST_ACTOR, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
+    if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
+    // oxlint-disable-next-line no-await-in-loop
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Chooses the idempotency key of a `learn` for an end user. Skein 0.3.0 used the key as given, so all users shared it. A repeat of
+ * such a `learn` keeps that key. During a rolling upgrade a new `learn` takes it too if it is free, because its repeat may reach a
+ * node of 0.3.0.
+ */
+import { host as hostContracts, memory } from '../../../core/contracts/index.ts';
+import { getField } from '../../../core/kernel/index.ts';
+import { type Envelope, messageIdentityKey } from '../../../core/protocol/index.ts';
+import {
+  baseScopeName,
+  isInstanceScope,
+  isScopeOfUser,
+  linkScope,
+  parseRequester,
+  resolveScopeName,
+} from '../core/sharing/access.ts';
+import type { CommonLink } from '../core/entries/user-links.ts';
+import type { MemoryHost } from '../shared/link.ts';
+
+interface Sender {
+  readonly agent: string;
+  /** The hash of the user's id. */
+  readonly user: string;
+  readonly idempotencyKey: string;
+  /** The key in the user's namespace. */
+  readonly scopedKey: string;
+}
+
+/** `send` sends the request with the given idempotency key. */
+export async function learnForUser(
+  host: MemoryHost,
+  request: unknown,
+  sender: Sender,
+  send: (key: string) => Promise<memory.MemoryAnswer>,
+): Promise<memory.MemoryAnswer> {
+  const { agent, idempotencyKey, scopedKey } = sender;
+  const find = async (key: string): Promise<string | null> =>
+    (await host.findClaimed?.(agent, key)) ?? findHandled(host, agent, key);
+  const earlier = await find(idempotencyKey);
+  const usesGivenKey =
+    earlier === null
+      ? host.hasUserKeys?.() === false && (await find(scopedKey)) === null
+      : await isOwn(host, earlier, request, sender);
+  if (!usesGivenKey) return send(scopedKey);
+  const answer = await send(idempotencyKey);
+  // Another user may have taken the free key first. Their memory is then fetched, to tell whose it is.
+  if (earlier === null && !(answer.ok && (await isOwn(host, (await find(idempotencyKey)) ?? answer.id!, request, sender))))
+    return send(scopedKey);
+  return answer.ok ? ((await linkIfShared(host, answer.id!, sender.user)) ?? answer) : answer;
+}
+
+/** Records that a shared memory was written for the user, which 0.3.0 did not. Returns the refusal if there is one. */
+async function linkIfShared(host: MemoryHost, id: string, user: string): Promise<memory.MemoryAnswer | null> {
+  const shared = (await host.ask(memory.MEMORY_ROOM, { ask: 'stored-common', ids: [id] })) as readonly string[];
+  if (shared.length === 0 || (await isLinked(host, id, user))) return null;
+  const link = { scope: linkScope(user), text: id };
+  const answer = (await host.say(memory.LearnIntent, link, { source: host.address })) as unknown as memory.MemoryAnswer;
+  return answer.ok ? null : answer;
+}
+
+async function isLinked(host: MemoryHost, id: string, user: string): Promise<boolean> {
+  const links = (await host.ask(memory.MEMORY_ROOM, { ask: 'common-links', user })) as readonly CommonLink[];
+  return links.some((one) => one.id === id);
+}
+
+/** Whether `id`, which was stored under the key as given, is this user's memory. That also holds after it was erased. */
+async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sender): Promise<boolean> {
+  const [scope] = (await host.ask(memory.MEMORY_ROOM, { ask: 'scope-name', id })) as readonly string[];
+  if (scope === undefined) return false;
+  if (isInstanceScope(scope)) return isScopeOfUser(scope, sender.user);
+  if (await isLinked(host, id, sender.user)) return true;
+  // Any other memory names no user. It stands for this request only if it has the same text in the same scope.
+  const requested = getField(request, 'scope');
+  if (typeof requested !== 'string') return false;
+  if (baseScopeName(resolveScopeName(requested, parseRequester(sender.agent, '', new Set()))) !== baseScopeName(scope))
+    return false;
+  const stored = (await host.ask(memory.MEMORY_ROOM, { ask: 'engram', id })) as memory.EngramRecord | null;
+  return stored !== null && stored.text === getField(request, 'text');
+}
+
+/** The id of the memory that this host stored under the key, or null. */
+async function findHandled(host: MemoryHost, agent: string, idempotencyKey: string): Promise<string | null> {
+  const envelope = { type: memory.LearnIntent.type, source: agent, audience: host.address, idempotencyKey } as Envelope;
+  const key = messageIdentityKey({ idempotency: 'id' }, envelope);
+  const { reply } = (await host.ask(hostContracts.HOST_ACTOR, { kind: 'reply', key })) as { readonly reply: string | null };
+  const answer = JSON.parse(reply ?? 'null') as memory.MemoryAnswer | null;
+  return answer?.ok === true ? (answer.id ?? null) : null;
+}

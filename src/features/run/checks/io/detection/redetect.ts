@@ -1,0 +1,88 @@
+/**
+ * Detects checks again in a later tree of a run, since a change can add, rename or remove them, and matches each earlier check
+ * with its successor.
+ */
+import { lstat, readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
+import { userPath } from '../../../../../shared/workspace/environment/env.ts';
+import { detectChecks } from './detect.ts';
+import type { Tree } from './tree.ts';
+import { WORKFLOW } from './workflows.ts';
+
+/** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
+const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
+const PROJECT_FILE_SOURCE =
+  /(?:^|\/)(?:manage\.py|go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
+
+/** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
+export function isDetected({ source }: work.CheckSpec): boolean {
+  return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || WORKFLOW.test(source);
+}
+
+/** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
+export async function redetectChecks(
+  checks: readonly work.CheckSpec[],
+  tree: Tree,
+  repository: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<work.CheckSpec[]> {
+  const found = await detectChecks(repository, tree, {}, userPath(env), env);
+  // Keep a check whose tool was uninstalled since the run began, although it is no longer detected.
+  const uninstalled = ({ name }: work.CheckSpec): boolean =>
+    found.unavailable.some(({ check, cause }) => name.endsWith(check) && cause.endsWith(' is not on PATH'));
+  const kept = checks.filter((check) => !isDetected(check) || uninstalled(check));
+  return [...found.checks.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
+}
+
+/** Exposes a fresh checkout as a `Tree`. Does not follow links. */
+export async function treeOnDisk(directory: string): Promise<Tree> {
+  const treeFiles: string[] = [];
+  for (const open = ['']; open.length > 0;) {
+    const below = open.pop()!;
+    const entries = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
+    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // skip a submodule
+    for (const entry of entries) {
+      if (!entry.isDirectory()) treeFiles.push(below + entry.name);
+      else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
+    }
+  }
+  const paths = new Set(treeFiles);
+  return {
+    treeFiles: treeFiles.toSorted(),
+    async readFile(path) {
+      if (!paths.has(path)) return null;
+      const file = await lstat(join(directory, path));
+      return file.isFile() && file.size <= TEXT_BYTES_MAX ? readFile(join(directory, path), 'utf8') : null;
+    },
+  };
+}
+
+/**
+ * The keys by which an earlier check is matched with a later one, tried from strict to loose. In order, they match:
+ * 1. an unchanged check;
+ * 2. a renamed check with the same command;
+ * 3. a check with the same name and an edited command;
+ * 4. a script in which a command was replaced;
+ * 5. a script that was both renamed and edited.
+ */
+const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
+  ({ name, command }) => `${name}\0${command}`,
+  ({ command, directory }) => `${command}\0${directory}`,
+  ({ name }) => name,
+  ({ source, kind }) => `${source}\0${kind}`,
+  ({ source, kind, directory }) => `${source.replace(/ scripts\..*/, '')}\0${kind}\0${directory}`,
+];
+
+/** Maps the name of each check in `earlier` to its successor in `later`. A removed check has no entry. */
+export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
+  const found = new Map<string, work.CheckSpec>();
+  const unmatched = [...later];
+  for (const matchKey of MATCH_KEYS)
+    for (const check of earlier) {
+      const at = found.has(check.name) ? -1 : unmatched.findIndex((other) => matchKey(other) === matchKey(check));
+      if (at >= 0) found.set(check.name, unmatched.splice(at, 1)[0]!);
+    }
+  return found;
+}

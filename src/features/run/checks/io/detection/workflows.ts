@@ -1,0 +1,138 @@
+/** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
+import { posix } from 'node:path';
+import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
+import { splitChain } from './script.ts';
+import type { Tree } from './tree.ts';
+
+export interface Step {
+  readonly file: string;
+  /** One line of the step, or one part of an `&&` chain. */
+  readonly command: string;
+  readonly directory: string;
+  /** Why the step cannot run outside CI, regardless of its command. '' if no reason is known. */
+  readonly obstacle: string;
+}
+
+export const WORKFLOW: RegExp = /^(?:\.(?:github|gitea|forgejo)\/workflows\/[^/]+|\.gitlab-ci)\.ya?ml/;
+const FILES_MAX = 40;
+const TEXT_MAX = 256 * 1024;
+const VARIANTS_MAX = 32;
+const DEPLOYMENT_NAME = /deploy|publish|release/i;
+const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
+/** Lines that change the shell's state, so that later lines cannot run on their own. */
+const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|^\w+=\S*$|^\w+=["'$]|<<|[{(]$/;
+/** Actions that only run a linter, mapped to the equivalent command. */
+const ACTIONS: Readonly<Record<string, string>> = {
+  'golangci/golangci-lint-action': 'golangci-lint run',
+  'pre-commit/action': 'pre-commit run --all-files',
+};
+
+/** Returns the steps of all CI workflows in the tree. Unreadable files are reported in `notes`. */
+export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]> {
+  const files = tree.treeFiles.filter((file) => WORKFLOW.test(file) && /\.ya?ml$/.test(file));
+  if (files.length > FILES_MAX) notes.push(`${files.length} CI workflows: only the first ${FILES_MAX} are searched for checks`);
+  const steps: Step[] = [];
+  for (const file of files.slice(0, FILES_MAX)) {
+    try {
+      const text = (await tree.readFile(file)) ?? '';
+      if (text.length > TEXT_MAX) throw new Error(`it is larger than ${TEXT_MAX / 1024} KiB`);
+      const workflow = table((await import('yaml')).parse(text, { merge: true, logLevel: 'error' }));
+      steps.push(...(file.startsWith('.gitlab') ? gitlabSteps(file, workflow) : actionSteps(file, workflow)));
+    } catch (error) {
+      notes.push(`${file} was not searched for checks: ${(error as Error).message.split('\n')[0]}`);
+    }
+  }
+  return steps;
+}
+
+/**
+ * Returns the steps of a GitHub Actions workflow that runs on pushes or pull requests. Deployment workflows and jobs are skipped.
+ */
+function actionSteps(file: string, workflow: Table): Step[] {
+  const { on } = workflow;
+  const events = typeof on === 'string' || Array.isArray(on) ? toStrings(on) : Object.keys(table(on));
+  const push = table(table(on).push);
+  const onlyTags = push.tags !== undefined && push.branches === undefined;
+  if (!events.some((event) => ON_CHANGE.test(event) && !(event === 'push' && onlyTags))) return [];
+  if (DEPLOYMENT_NAME.test(posix.basename(file)) && !events.includes('pull_request')) return [];
+  return Object.entries(table(workflow.jobs)).flatMap(([id, value]) => {
+    const job = table(value);
+    if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
+    return (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
+      const script = typeof step.run === 'string' ? step.run : ACTIONS[toStrings(step.uses)[0]?.split('@')[0] ?? ''];
+      if (typeof script !== 'string') return [];
+      const run = { ...table(table(workflow.defaults).run), ...table(table(job.defaults).run), ...step };
+      const obstacle = firstObstacle({
+        'needs secrets': /\bsecrets\.|github\.token/.test(JSON.stringify([script, step.env, job.env])),
+        'needs a service': job.services !== undefined,
+        'may fail in CI': step['continue-on-error'] === true || job['continue-on-error'] === true,
+        'runs on another system': /^(?:windows|macos)/i.test(toStrings(job['runs-on']).join()),
+        'runs only under a condition': toStrings(step.if).some((condition) =>
+          /matrix\.|runner\.os|failure\(|refs\//.test(condition),
+        ),
+        "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(toStrings(run.shell)[0] ?? 'sh'),
+      });
+      const directory = (toStrings(run['working-directory'])[0] ?? '').replace(/^\$\{\{\s*github\.workspace\s*\}\}/, '.');
+      return expandMatrix(script, table(table(job.strategy).matrix)).flatMap((text) =>
+        splitSteps(text, { file, directory, obstacle }),
+      );
+    });
+  });
+}
+
+function gitlabSteps(file: string, workflow: Table): Step[] {
+  return Object.entries(workflow).flatMap(([id, value]) => {
+    const job = table(value);
+    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${toStrings(job.stage).join()}`) || job.environment !== undefined)
+      return [];
+    const obstacle = firstObstacle({
+      'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
+      'needs a service': (job.services ?? workflow.services) !== undefined,
+      'may fail in CI': job.allow_failure === true,
+      'runs only under a condition': job.when === 'manual',
+    });
+    // `script` continues in the shell of `before_script`, and so in its directory.
+    const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
+    const moves = before.flatMap((text) => text.split(/\n|&&/)).filter((command) => /^\s*cd\s/.test(command));
+    return splitSteps([...moves, ...toStrings(job.script)].join('\n'), { file, directory: '', obstacle });
+  });
+}
+
+/**
+ * Expands a script such as `npm run ${{ matrix.task }}` once per value of the matrix variable. That happens only if the
+ * variable's name suggests that it selects a task. An option such as `--python ${{ ... }}` is dropped, since the user's Python
+ * version is used.
+ */
+function expandMatrix(script: string, matrix: Table): string[] {
+  const text = script.replaceAll(/ (?:--python|-p)[ =]\$\{\{[^}]*\}\}/g, '');
+  const [expression, key] = /\$\{\{\s*matrix\.([\w-]+)\s*\}\}/.exec(text) ?? [];
+  if (expression === undefined || !/task|script|command|cmd|check|target|tox/i.test(key!)) return [text];
+  const included = Array.isArray(matrix.include) ? matrix.include.map((row) => table(row)[key!]) : [];
+  const values = [...new Set(toStrings([matrix[key!], included]))];
+  if (values.length === 0 || values.length > VARIANTS_MAX) return [text];
+  return values.map((value) => text.replaceAll(expression, () => value));
+}
+
+/**
+ * Splits a step's script into single commands, following `cd`. Once a command changes the shell's state or leaves the repository,
+ * it and all later commands get an `obstacle`.
+ */
+function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
+  let { directory, obstacle } = start;
+  const steps: Step[] = [];
+  const lines = script.replaceAll(/\\\r?\n\s*/g, '').split('\n');
+  for (const line of lines.map((each) => each.replace(/(?:^|\s)#[^'"]*$/, '').trim())) {
+    if (line === '' || line.startsWith('#')) continue;
+    for (const command of splitChain(line) ?? [line]) {
+      const cdTarget = /^cd\s+(["']?)(\S+)\1$/.exec(command)?.[2];
+      if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
+      const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
+      if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";
+      if (cdTarget === undefined) steps.push({ file: start.file, command, directory: normalized, obstacle });
+    }
+  }
+  return steps;
+}
+
+const firstObstacle = (facts: Readonly<Record<string, boolean>>): string => Object.keys(facts).find((key) => facts[key]) ?? '';
+const toStrings = (value: unknown): string[] => [value].flat(3).filter((each) => typeof each === 'string');

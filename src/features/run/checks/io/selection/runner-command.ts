@@ -1,0 +1,58 @@
+/** Finds the test runner behind a check such as `npm test`, so that its command can be narrowed to some tests. */
+import { posix } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
+import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
+import { pathInDirectory } from '../detection/projects.ts';
+import { expandScript, toOneShotCommand } from '../detection/script.ts';
+import type { Tree } from '../detection/tree.ts';
+
+const SCRIPT_CALL = /^(?:npm|pnpm|yarn) +(?:run +)?(?<script>[\w:-]+)$/;
+const MEMBER_CALL =
+  /^pnpm +(?:--no-bail +)?(?:-F|--filter)[ =](?<member>[\w@/-]+) +(?:run +)?(?<script>[\w:-]+)(?<args>(?: +[\w=.-]+)*)$/;
+
+/**
+ * Returns the check with the command and directory of the package script that it calls, if that is one command. Otherwise returns
+ * the check as it is.
+ */
+export async function withRunnerCommand(
+  check: work.CheckSpec,
+  { repository, tree }: { readonly repository: string; readonly tree: string },
+  io: GitIo,
+): Promise<work.CheckSpec> {
+  const { member, script, args = '' } = (SCRIPT_CALL.exec(check.command) ?? MEMBER_CALL.exec(check.command))?.groups ?? {};
+  if (script === undefined) return check;
+  const files = await readTree(io, repository, tree);
+  const directory = member === undefined ? check.directory : await findMember(files, member);
+  if (directory === null) return check;
+  const manifest = readManifest(await files.readFile(pathInDirectory(directory, 'package.json')));
+  const { parts, notes } = expandScript(script, manifest.scripts, directory);
+  const [only] = parts;
+  if (parts.length !== 1 || notes.length > 0 || only!.directory !== directory) return check;
+  // Vitest takes `run` from anywhere among its arguments, but is only recognised with it in front.
+  const command = `${only!.command}${args}`.replace(/^vitest\b(.*) run$/, 'vitest run$1');
+  return { ...check, directory, command: toOneShotCommand(command, false)?.command ?? command };
+}
+
+/** Like pnpm, takes a name without its scope if that is unambiguous. Only directories that are named like it are searched. */
+async function findMember(tree: Tree, member: string): Promise<string | null> {
+  const found: string[] = [];
+  const suffix = `/${member.slice(member.lastIndexOf('/') + 1)}/package.json`;
+  for (const file of tree.treeFiles.filter((path) => `/${path}`.endsWith(suffix))) {
+    const { name } = readManifest(await tree.readFile(file));
+    if (name === member || name.endsWith(`/${member}`)) found.push(posix.dirname(file));
+  }
+  return found.length === 1 ? found[0]! : null;
+}
+
+function readManifest(text: string | null): { name: string; scripts: Record<string, string> } {
+  try {
+    const { name, scripts = {} } = JSON.parse(text ?? '{}') as { name?: unknown; scripts?: Record<string, unknown> };
+    const lines = Object.entries(scripts).flatMap(([script, line]) =>
+      typeof line === 'string' ? [[script, line] as const] : [],
+    );
+    return { name: typeof name === 'string' ? name : '', scripts: Object.fromEntries(lines) };
+  } catch {
+    return { name: '', scripts: {} };
+  }
+}

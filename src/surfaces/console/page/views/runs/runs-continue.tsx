@@ -1,0 +1,156 @@
+/** The ways to continue work that has stopped: a run's next step, and the buttons that resume a run and retry a task. */
+import {
+  Action,
+  type Content,
+  endpoint,
+  escapeInvisible,
+  formatInteger,
+  IS_REPORT,
+  link,
+  Load,
+  navigate,
+  Notice,
+  path,
+  post,
+  type Schema,
+  useData,
+  useLive,
+  type View,
+} from '../../ui.ts';
+import { formatCost, stateTone, taskHref } from './runs-labels.tsx';
+import { runStatusText } from './runs-places.tsx';
+
+type Run = Schema<'Run'>;
+
+interface TaskProps {
+  readonly run: string;
+  readonly task: Schema<'Task'>;
+}
+
+/** The states in which a task does not wait for its run to be resumed. */
+const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
+
+/**
+ * Shows how the run ended and what continues it. Each command in `next` that the console can carry out becomes a link or a
+ * button. Nothing is shown while the run works and holds no change.
+ */
+export function NextStep(data: Run): View | null {
+  const { run, phase, endedAt, states, next, resume } = data;
+  const held = states['held'] ?? 0;
+  const hasEnded = endedAt !== null || phase === 'interrupted';
+  if (!hasEnded && held === 0) return null;
+  const tasksIn = (state: string): string => link(path`/runs/${run}`, { tab: 'list', state });
+  const step = (command: string): Content => {
+    if (IS_REPORT) return <code>{command}</code>;
+    if (command.startsWith('skein review'))
+      return <a href={tasksIn('held')}>Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}</a>;
+    if (command.startsWith('skein reply')) return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
+    if (command.startsWith('skein resume halt/')) return <a href={link('/inbox')}>Lift the halt in the inbox</a>;
+    if (command.startsWith('skein land')) return 'Land the run on your branch';
+    return command.startsWith('skein resume') && resume !== null ? null : <code>{command}</code>;
+  };
+  const steps = next
+    .filter((command, i) => !command.startsWith('skein reply') || next[i - 1]?.startsWith('skein reply') !== true)
+    .map(step)
+    .filter((one) => one !== null);
+  // `status` is the sentence that the CLI prints, which names the same commands.
+  const sentence = runStatusText(data).replaceAll(/: skein (?:review|reply) [^;]*/g, '');
+  const withoutResume = sentence.replace(/[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s, '');
+  return (
+    <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
+      <div class="row runs-next">
+        <div class="said">
+          {hasEnded && <span>{escapeInvisible(resume === null ? sentence : withoutResume)}</span>}
+          {steps.length > 0 && (
+            <span>
+              <b>Next: </b>
+              {steps.map((one, i) => [i > 0 && ', then ', one])}
+            </span>
+          )}
+        </div>
+        <ResumeRun {...data} />
+      </div>
+    </Notice>
+  );
+}
+
+/** Shows why the run of an unfinished task has stopped, unless a retry of the task is enough to continue. */
+export function StoppedRun({ run, task }: TaskProps): View | null {
+  const { data } = useLive(endpoint('/runs/{run}', { run }));
+  if (data === undefined || task.live || SETTLED.has(task.state) || mayRetry(task, data)) return null;
+  return <NextStep {...data} />;
+}
+
+export function RetryTask({ run, task }: TaskProps): View | null {
+  const { data } = useLive(endpoint('/runs/{run}', { run }));
+  if (data === undefined || !mayRetry(task, data)) return null;
+  const retry = async (hint: string): Promise<void> => {
+    // The id is the same for every click and tab that sees this state of the task, so they cause one retry.
+    const id = `retry-${task.attempts.length}-${task.messages.length}-${encodeURIComponent(task.id).slice(0, 80)}`;
+    await post('/runs/{run}/tasks/{task}/reply', { run, task: task.id }, { id, text: hint || 'Try this task again.' });
+    navigate(taskHref({ run, task: task.id }, { tab: 'diff' }));
+  };
+  const confirm = {
+    title: `Retry ${task.id}?`,
+    body: "The task gets new attempts within the run's limits. Its agent receives your comment as a hint.",
+    comment: 'optional',
+  } as const;
+  return <Action label="Retry…" role="operator" kind="primary" confirm={confirm} run={retry} done={`Queued ${task.id} again`} />;
+}
+
+/** Whether the task was given up, and its run could pay for another attempt. A fleet's task is retried by a reply to the fleet. */
+function mayRetry({ state, fleetTask }: Schema<'Task'>, { resume }: Run): boolean {
+  return state === 'open' && fleetTask === null && resume?.needsCostMax !== true;
+}
+
+function ResumeRun({ run, phase, resume, cost }: Run): View | null {
+  if (resume === null) return null;
+  const { session, needsCostMax } = resume;
+  const send = (_: string, { usd }: Readonly<Record<string, string>>): Promise<Schema<'ResumedRun'>> =>
+    post('/runs/{run}/resume', { run }, { session, ...(usd === undefined ? {} : { costMax: Math.round(Number(usd) * 1e6) }) });
+  const body = (
+    <>
+      <p>
+        Unfinished tasks continue with the same agents, and tasks that were given up get new attempts. The run has spent{' '}
+        {formatCost(cost.spent)}
+        {cost.limit !== null && ` of ${formatCost(cost.limit)}`}.
+      </p>
+      {needsCostMax && <HigherLimit current={cost.limit ?? 0} />}
+    </>
+  );
+  const isRetry = phase === 'finished';
+  return (
+    <Action
+      label={isRetry ? 'Retry failed tasks…' : 'Resume…'}
+      role="operator"
+      kind="primary"
+      confirm={{ title: isRetry ? `Retry the failed tasks of run ${run}?` : `Resume run ${run}?`, body }}
+      run={send}
+      done={`Resumed run ${run}`}
+    />
+  );
+}
+
+/** The input for the new limit of a run that has reached its `current` one. Amounts are in millionths of a USD. */
+function HigherLimit({ current }: { readonly current: number }): View {
+  const show = ({ costMax }: Schema<'RunOptions'>): View =>
+    costMax <= current ? (
+      <Notice tone="bad">
+        A run started here may spend at most {formatCost(costMax)}. To continue, raise the limit in <code>skein.yaml</code>.
+      </Notice>
+    ) : (
+      <label class="field">
+        New cost limit in USD, at most {formatCost(costMax)}
+        <input
+          name="usd"
+          type="number"
+          step="any"
+          required
+          min={current / 1e6}
+          max={costMax / 1e6}
+          defaultValue={String(Math.min(costMax, 2 * current || costMax) / 1e6)}
+        />
+      </label>
+    );
+  return <Load of={useData(endpoint('/run-options'))}>{show}</Load>;
+}

@@ -1,0 +1,60 @@
+/** Says where finished work is: on the run's own branch, or on the user's. */
+import { exitText } from '../../../../../core/structures/plain-names.ts';
+import { Badge, type Content, type Schema, type Tone, type View, escapeInvisible, formatInteger } from '../../ui.ts';
+import { badge } from './runs-labels.tsx';
+
+type Place = Schema<'TaskPlace'>;
+
+const PLACES: Readonly<Record<Place['kind'], readonly [words: string, tone: Tone]>> = {
+  'run-branch': ['ready on', 'review'],
+  'user-branch': ['landed on', 'ok'],
+  reverted: ['reverted on', 'bad'],
+  missing: ['no longer on', 'bad'],
+};
+
+/** The badge of a task: its place if it is done, and otherwise its state. */
+export function stateBadge({ state, place }: { readonly state: string; readonly place: Place | null }): View {
+  if (state !== 'landed' || place === null) return badge(state);
+  const [words, tone] = PLACES[place.kind];
+  return (
+    <Badge tone={tone}>
+      {words} {escapeInvisible(place.branch)}
+    </Badge>
+  );
+}
+
+/** The place of a run's task in a sentence. */
+export function placeText({ kind, branch }: Place): string {
+  const name = escapeInvisible(branch);
+  return {
+    'run-branch': `Ready on ${name}. Your checked-out branch does not have it.`,
+    'user-branch': `Landed on your branch ${name}.`,
+    reverted: `It was on your branch ${name}, and has been reverted there.`,
+    missing: `Neither ${name} nor your checked-out branch has it any more.`,
+  }[kind];
+}
+
+/** Counts the tasks of a run that are only on its own branch, and those that the checked-out branch has. */
+export function placeBadges({
+  run,
+  landedOn,
+  onlyOnRunBranch,
+}: Pick<Schema<'Run'>, 'run' | 'landedOn' | 'onlyOnRunBranch'>): Content {
+  return [
+    onlyOnRunBranch > 0 && (
+      <Badge>
+        {formatInteger(onlyOnRunBranch)} ready on skein/{run}
+      </Badge>
+    ),
+    landedOn !== null && (
+      <Badge tone="ok">
+        {formatInteger(landedOn.tasks)} landed on {escapeInvisible(landedOn.branch)}
+      </Badge>
+    ),
+  ];
+}
+
+/** How a run ended. Its `status` is the CLI's sentence, in which "landed" means the run's branch. */
+export function runStatusText({ status }: Schema<'Run'>): string {
+  return exitText(status);
+}

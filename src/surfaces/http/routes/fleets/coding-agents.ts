@@ -1,0 +1,65 @@
+/** The route that lists the coding agents that have worked in the repository, with their capabilities and reputations. */
+import { Type } from '../../../../core/protocol/index.ts';
+import { iso } from '../../../shared/summary.ts';
+import { unwrap } from '../../errors.ts';
+import { type Route, route } from '../../route.ts';
+
+const Text = Type.String();
+const Count = Type.Integer();
+const Share = Type.Number({ minimum: 0, maximum: 1 });
+/** A count in which older events weigh less. */
+const Decayed = Type.Number({ description: 'Halves every 30 days' });
+const Money = Type.Union([Count, Type.Null()], { description: 'Millionths of a USD; null if unknown' });
+
+const CodingAgent = Type.Object(
+  {
+    name: Text,
+    description: Text,
+    capabilities: Type.Array(Text),
+    attemptPrice: Money,
+    reputation: Type.Object({
+      score: Share,
+      parts: Type.Object({ accuracy: Share, contribution: Share, efficiency: Share, trust: Share }),
+      // First attempts that landed, and were neither reverted nor repaired.
+      successes: Decayed,
+      failures: Decayed,
+      capabilities: Type.Array(Type.Object({ name: Text, successes: Decayed, failures: Decayed })),
+      tasks: Decayed,
+      // The sum of the agent's shares (Shapley values) in the credit for landed tasks.
+      shares: Decayed,
+      meanCost: Money,
+      costPerLanded: Money,
+      attempts: Count,
+      landed: Count,
+      reverted: Count,
+      // Landed changes that broke a later task, which had to repair them.
+      repaired: Count,
+      // How often another agent landed a task that depends on one of this agent's changes.
+      builtOn: Count,
+      // How often another agent landed a task that this agent had failed at.
+      takenOver: Count,
+    }),
+    reverts: Type.Array(Type.Object({ run: Text, task: Text, commit: Text })),
+    // Attempts under this name with another command or model, which do not count.
+    otherAttempts: Count,
+    resetAt: Type.Union([Text, Type.Null()]),
+  },
+  { title: 'CodingAgent' },
+);
+
+export const CODING_AGENT_ROUTES: readonly Route[] = [
+  route({
+    id: 'listCodingAgents',
+    method: 'GET',
+    path: '/coding-agents',
+    summary: 'List the coding agents that have worked in the repository, the highest score first',
+    role: 'viewer',
+    response: Type.Object({ items: Type.Array(CodingAgent), unreadable: Type.Array(Text) }),
+    async handle({ context }) {
+      const fleet = await context.repository();
+      const { agents, unreadable } = fleet === null ? { agents: [], unreadable: [] } : unwrap(await fleet.agents());
+      const items = agents.map((agent) => ({ ...agent, resetAt: agent.resetAt === null ? null : iso(agent.resetAt) }));
+      return { items, unreadable };
+    },
+  }),
+];

@@ -1,0 +1,199 @@
+/**
+ * The routes that change a run of coding agents. They add, cancel and reply to a task, approve or reject a held change, and land
+ * the run. *Landing a run* brings its commits to the user's checked-out branch.
+ *
+ * Replying, approving, rejecting and landing may have to open the run and execute its checks, so they run as CLI commands in
+ * child processes. In this file, `fleet` is the handle to all runs of the repository, and `view` has the
+ * records of one run.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Static } from 'typebox';
+import { Type } from '../../../../core/protocol/index.ts';
+import { withRelatedTasks } from '../../../../features/run/delivery/task-selection.ts';
+import { taskLabel } from '../../../shared/task-evidence.ts';
+import type { ApiContext } from '../../context.ts';
+import { runDetached } from '../../detached-commands.ts';
+import { ApiError, unwrap } from '../../errors.ts';
+import { type Route, route } from '../../route.ts';
+import { TASKS } from '../inbox/inbox.ts';
+import { formatReply, Reply } from './review-replies.ts';
+import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
+import { readPlaces } from './runs-places.ts';
+import { Count, LABELLED, orNull, Place, Text, Texts, Verdicts } from './runs-schemas.ts';
+
+const closed = { additionalProperties: false } as const;
+const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 'TaskState' });
+export const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
+/** The fields that describe a landing: `branch` moves `from` one commit `to` another, and `how` names the method. */
+const OnlyTask = Type.Optional(Type.String({ description: 'Only this task, with its follow-ups and the tasks that it needs' }));
+const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
+const Landed = Type.Object({ ...LANDING, verdicts: Verdicts }, { title: 'LandedRun' });
+
+function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
+  return route({
+    id: `${decision}Change`,
+    method: 'POST',
+    path: `/runs/:run/tasks/:task/${decision}`,
+    summary,
+    role: 'approver',
+    params: Type.Object(TASK_PARAMS),
+    body: Type.Object(
+      {
+        change: Type.String({
+          pattern: '^[0-9a-f]{40,64}$',
+          description: 'The commit that was reviewed. Fails if the task holds another',
+        }),
+        comment: Type.Optional(Type.String({ maxLength: 8000, description: 'A rejection needs one' })),
+      },
+      closed,
+    ),
+    response: Type.Object({ ...Edited.properties, decision: Text, next: Texts }),
+    async handle({ context, person, params, body }) {
+      await findTask(context, params);
+      const { run } = params;
+      const message = (body.comment ?? '').trim() === '' ? [] : [`--message=${body.comment}`];
+      const args = [decision, '--local', `--change=${body.change}`, ...message, '--', run, params.task];
+      const { tasks, next } = await context.command<{ tasks: Static<typeof TaskState>[]; next: string[] }>(person, args);
+      const { id, state, detail } = tasks[0]!;
+      return { run, decision, task: { id, state, detail }, next };
+    },
+  });
+}
+
+/** The task that has received the reply with this id, or undefined if none has yet. */
+export async function findRepliedTask(context: ApiContext, run: string, id: string): Promise<Static<typeof Edited> | undefined> {
+  const { tasks } = (await findRun(context, run)).view;
+  const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
+  return found && { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
+}
+
+/** The tasks that land together with `task`. Without one it is empty, which means the whole run. */
+async function tasksToLand(context: ApiContext, run: string, task: string | undefined): Promise<string[]> {
+  return task === undefined ? [] : withRelatedTasks((await findTask(context, { run, task })).view, [task]);
+}
+
+export const RUN_ACTION_ROUTES: readonly Route[] = [
+  decisionRoute('approve', 'Approve a held change. It is checked again, and is ready if the state is `landed`'),
+  decisionRoute('reject', "Reject a held change. The task's next attempt receives the comment"),
+  route({
+    id: 'addTask',
+    method: 'POST',
+    path: '/runs/:run/tasks',
+    summary: "Add a task to a live run. It uses the run's agents, checks and limits",
+    role: 'operator',
+    params: Type.Object(RUN_PARAMS),
+    body: Type.Object(
+      {
+        title: Text,
+        text: Type.Optional(Text),
+        needs: Type.Optional(Type.Array(Text, { description: 'Ids of tasks that must be ready first' })),
+        files: Type.Optional(Type.Array(Text, { description: 'Globs of the paths that it may change. They waive no review' })),
+        capabilities: Type.Optional(Type.Array(Text, { description: 'What the task requires of its agent' })),
+      },
+      closed,
+    ),
+    response: Edited,
+    statuses: [201],
+    async handle({ context, person, params: { run }, body }) {
+      const { fleet } = await findRun(context, run);
+      const added = await fleet.addTask(run, body, { by: person.name });
+      if (!added.ok && added.problem.kind === 'usage')
+        throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
+      const { spec, state, detail } = unwrap(added);
+      return { run, task: { id: spec.id, state, detail } };
+    },
+  }),
+  route({
+    id: 'replyToTask',
+    method: 'POST',
+    path: '/runs/:run/tasks/:task/reply',
+    summary: "Send a message and line comments to a task's agent. A run that has ended continues under its own limits",
+    role: 'operator',
+    params: Type.Object(TASK_PARAMS),
+    body: Reply,
+    response: Edited,
+    async handle({ context, person, params, body }) {
+      const text = formatReply(body);
+      const id = body.id ?? randomUUID();
+      const { run, task } = params;
+      await findTask(context, params);
+      // If the run has ended, the command resumes it, and does not exit until the run ends again.
+      return runDetached(context, {
+        person,
+        args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task],
+        effect: () => findRepliedTask(context, run, id),
+      });
+    },
+  }),
+  route({
+    id: 'cancelTask',
+    method: 'POST',
+    path: '/runs/:run/tasks/:task/cancel',
+    summary: 'Cancel one task of a live run for good',
+    role: 'operator',
+    params: Type.Object(TASK_PARAMS),
+    response: Edited,
+    async handle({ context, person, params }) {
+      const { fleet } = await findTask(context, params);
+      const task = unwrap(await fleet.cancelTask(params.run, params.task, { by: person.name }));
+      return { run: params.run, task: { id: params.task, state: displayedTaskState(task), detail: task.detail } };
+    },
+  }),
+  route({
+    id: 'planLanding',
+    method: 'GET',
+    path: '/runs/:run/landing',
+    summary: 'Show what landing the run would do to the branch that is checked out',
+    role: 'viewer',
+    params: Type.Object(RUN_PARAMS),
+    query: Type.Object({ task: OnlyTask }),
+    response: Type.Object(
+      {
+        ...LANDING,
+        plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
+        unfinished: Count,
+        changes: Type.Array(Type.Object({ task: Text, title: Text, ...LABELLED, place: orNull(Place) }), {
+          description: 'The evidence for each of `tasks`',
+        }),
+      },
+      { title: 'LandingPlan' },
+    ),
+    async handle({ context, params: { run }, query }) {
+      const { fleet } = await findRun(context, run);
+      const named = await tasksToLand(context, run, query.task);
+      const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, named, { dryRun: true }));
+      // Read the run and its branch after the plan, which may include a commit that is only a moment old.
+      const { view } = await findRun(context, run);
+      (await deliveryReader(context)).refresh();
+      const places = await readPlaces(context, run);
+      const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
+      const changes = tasks.map((task) => {
+        const record = records.get(task);
+        const { label, unchecked } = record?.state === 'landed' ? taskLabel(record) : { label: null, unchecked: [] };
+        return { task, title: record?.spec.title ?? task, label: label ?? 'unverified', unchecked, place: places.placeOf(task) };
+      });
+      // `given` marks the tasks that the user gave, as opposed to those that Skein found.
+      const unfinished = named.length > 0 ? 0 : view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
+      return { branch, how, from, to, tasks, notes, plan, unfinished, changes };
+    },
+  }),
+  route({
+    id: 'landRun',
+    method: 'POST',
+    path: '/runs/:run/land',
+    summary: 'Check the planned commits again and move the branch. Fails if the plan has changed',
+    role: 'approver',
+    params: Type.Object(RUN_PARAMS),
+    body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }), task: OnlyTask }, closed),
+    response: Landed,
+    async handle({ context, person, params: { run }, body }) {
+      await findRun(context, run);
+      const args = ['land', `--plan=${body.plan}`, '--', run, ...(await tasksToLand(context, run, body.task))];
+      const landed = await TASKS.change(context, () => context.command<Static<typeof Landed>>(person, args));
+      // The checked-out branch has moved, so the cached state of what has reached it is stale.
+      (await deliveryReader(context)).refresh();
+      const { branch, how, from, to, tasks, notes, verdicts } = landed;
+      return { branch, how, from, to, tasks, notes, verdicts };
+    },
+  }),
+];

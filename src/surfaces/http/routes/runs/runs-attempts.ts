@@ -1,0 +1,207 @@
+/**
+ * The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number, and
+ * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { reproductionPaths } from '../../../../features/run/verdict/evidence-display.ts';
+import {
+  allPatches,
+  type ChangedFile,
+  changedFiles,
+  type FilePatch,
+  filePatch,
+} from '../../../../features/run/history/changed-files.ts';
+import { requestLiveDiff } from '../../../../features/run/workspace/live-diff.ts';
+import { storedOutput } from '../../../../features/run/history/stored-output.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
+import { Type } from '../../../../core/protocol/index.ts';
+import { attemptMarks, shownCommit } from '../../../shared/diff-marks.ts';
+import { iso } from '../../../shared/summary.ts';
+import type { ApiContext } from '../../context.ts';
+import { notFound, unwrap } from '../../errors.ts';
+import { decodeCursor, encodeCursor, Page, PAGE } from '../../pagination.ts';
+import { type Route, route } from '../../route.ts';
+import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
+import { findTask, runReader, TASK_PARAMS } from './runs-data.ts';
+import { Count, orNull, Text } from './runs-schemas.ts';
+
+const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
+const Params = Type.Object({ ...TASK_PARAMS, attempt: Count });
+/** The content of a transcript's cursor. */
+const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+const Event = Type.Object(
+  {
+    at: Text,
+    type: Text,
+    text: Text,
+    tool: Type.Optional(Text),
+    input: Type.Optional(Text),
+    ok: Type.Optional(Type.Boolean()),
+  },
+  { title: 'TranscriptEvent' },
+);
+
+const LiveDiff = Type.Object(
+  {
+    files: Type.Array(
+      Type.Object({
+        path: Text,
+        status: Type.String({ description: 'added, modified or deleted' }),
+        hunks: Diff.properties.items,
+        omitted: orNull(Type.String({ description: 'Why its diff is missing or incomplete' })),
+      }),
+    ),
+    more: Type.Integer({ description: 'The number of further changed files' }),
+    note: orNull(Type.String({ description: 'Why there is no diff, or why it may lack something' })),
+  },
+  { title: 'LiveDiff' },
+);
+/** No further file of a live diff is shown once this many rows are, because a client receives all of it after each change. */
+const LIVE_ROWS_MAX = 1500;
+
+export const ATTEMPT_ROUTES: readonly Route[] = [
+  route({
+    id: 'getTranscript',
+    method: 'GET',
+    path: `${PATH}/transcript`,
+    summary: 'Get what the agent or the reviewer of an attempt said and did, with secrets masked',
+    role: 'viewer',
+    params: Params,
+    query: Type.Object({
+      cursor: PAGE.cursor,
+      tail: Type.Optional(Type.Boolean({ description: 'Without a cursor: the last page instead of the first' })),
+      reviewer: Type.Optional(Type.Boolean()),
+    }),
+    response: Type.Object({ ...Page(Event).properties, earlier: Type.Boolean(), note: orNull(Text) }, { title: 'Transcript' }),
+    live: 500,
+    async handle({ context, params, query }) {
+      const { fleet, view, live, task, attempt } = await findAttempt(context, params);
+      const key = { task: task.spec.id, fence: attempt.fence, role: query.reviewer === true ? 'reviewer' : 'agent' } as const;
+      const from = decodeCursor(query.cursor, Offset) ?? (query.tail === true ? 'end' : 0);
+      const page = new RunTranscripts(fleet.repository, params.run).page(key, from);
+      const isRunning = live && attempt.outcome === 'running';
+      // There is no transcript file. For the agent of an attempt that has ended, rebuild the events from its stored output.
+      if (page === null) {
+        const isRebuilt = !isRunning && key.role === 'agent';
+        const { events, note } = isRebuilt
+          ? await storedOutput(fleet.repository, view)(task, attempt)
+          : { events: [], note: null };
+        return { items: events.map(toTranscriptEvent), next: null, earlier: false, note };
+      }
+      const { events, earlier, next } = page;
+      // The transcript of an attempt that has ended is incomplete if its last event is not `end`.
+      const isTruncated = !isRunning && next === null && events.length > 0 && events.at(-1)!.type !== 'end';
+      const note = isTruncated ? 'the transcript is incomplete: Skein was killed or the disk was full' : null;
+      return { items: events.map(toTranscriptEvent), next: next === null ? null : encodeCursor(next), earlier, note };
+    },
+  }),
+  route({
+    id: 'listChangedFiles',
+    method: 'GET',
+    path: `${PATH}/files`,
+    summary: 'List the files that an attempt changed',
+    role: 'viewer',
+    params: Params,
+    query: FilesQuery,
+    response: Files,
+    async handle({ context, params, query }) {
+      const { change, commit, files, reasons, marks } = await findChange(context, params);
+      return { ...pageOfFiles(change, files, reasons, query, marks), commit };
+    },
+  }),
+  route({
+    id: 'getDiff',
+    method: 'GET',
+    path: `${PATH}/diff`,
+    summary: 'Get the side-by-side diff of one changed file',
+    role: 'viewer',
+    params: Params,
+    query: Type.Object({ ...DIFF_QUERY, whole: Type.Optional(Type.Boolean({ description: 'With all unchanged lines' })) }),
+    response: Diff,
+    async handle({ context, params, query }) {
+      const { repository, commit, files, marks, readPatches } = await findChange(context, params);
+      const file = files.find(({ path }) => path === query.path);
+      if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
+      const read = async (): Promise<FilePatch> => {
+        const patch = query.whole === true ? undefined : (await readPatches())?.[files.indexOf(file)];
+        return patch === undefined ? filePatch(repository, commit, file, query.whole) : { patch };
+      };
+      return pageOfDiff(file, read, query.cursor, marks);
+    },
+  }),
+  route({
+    id: 'getLiveDiff',
+    method: 'GET',
+    path: `${PATH}/live-diff`,
+    summary: 'Get what the agent of a running attempt has changed so far, with secrets masked',
+    role: 'viewer',
+    params: Params,
+    response: LiveDiff,
+    live: 2000,
+    async handle({ context, params }) {
+      await findAttempt(context, params);
+      const { places } = (await runReader(context))!;
+      const { files, more, note } = await requestLiveDiff(places, params.run, params.task, params.attempt);
+      const { diffPage } = await import('../../../shared/diff/diff-page.ts');
+      let rows = 0;
+      const shown = files.flatMap(({ path, status, patch, omitted }) => {
+        if (rows >= LIVE_ROWS_MAX) return [];
+        const { hunks, next } = diffPage(patch);
+        for (const hunk of hunks) rows += hunk.rows.length;
+        return { path, status, hunks, omitted: next === null ? omitted : 'the rest of this long diff' };
+      });
+      return { files: shown, more: more + files.length - shown.length, note };
+    },
+  }),
+];
+
+interface AttemptAddress {
+  readonly run: string;
+  readonly task: string;
+  readonly attempt: number;
+}
+
+async function findAttempt(context: ApiContext, which: AttemptAddress) {
+  const found = await findTask(context, which);
+  const attempt: work.AttemptRecord | undefined = found.task.attempts.find(({ fence }) => fence === which.attempt);
+  if (attempt === undefined) throw notFound(`task ${which.task} has no attempt ${which.attempt}`);
+  return { ...found, attempt };
+}
+
+/**
+ * The commit of an attempt, its changed files, and its reasons for review. The commit always comes from the attempt's record, so
+ * a client cannot read arbitrary commits. A change that contains a secret is never put in that record, so it cannot be read
+ * either.
+ */
+async function findChange(context: ApiContext, which: AttemptAddress) {
+  const { fleet, view, task, attempt } = await findAttempt(context, which);
+  const { repository } = fleet;
+  const { change } = attempt;
+  if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
+  const commit = shownCommit(task, attempt)!;
+  // Cache the last commit's files and patches, because the console asks for many diffs of one change.
+  const cache = await context.shared<{ last?: ReadCommit }>('changed files', () => ({}));
+  const read: ReadCommit =
+    cache.last?.commit === commit ? cache.last : { commit, files: unwrap(await changedFiles(repository, commit)) };
+  cache.last = read;
+  const tests = new Set(commit === change ? [] : reproductionPaths(task));
+  return {
+    repository,
+    change,
+    commit,
+    files: read.files.map((file) => ({ ...file, isReproduction: tests.has(file.path) })),
+    readPatches: () => (read.patches ??= allPatches(repository, commit, read.files).catch(() => null)),
+    marks: attemptMarks(view.tasks, task, attempt).marks,
+    reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [],
+  };
+}
+
+interface ReadCommit {
+  readonly commit: string;
+  readonly files: readonly ChangedFile[];
+  patches?: Promise<string[] | null>;
+}
+
+function toTranscriptEvent({ task: _task, ...event }: TranscriptEvent) {
+  return { ...event, at: iso(event.at) };
+}

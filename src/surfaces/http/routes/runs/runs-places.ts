@@ -1,0 +1,46 @@
+/** Says where the change of a landed task is now: on its run's branch, or on the branch that the user has checked out. */
+import type { Static } from 'typebox';
+import type { Delivered } from '../../../../features/run/index.ts';
+import type { FleetTask } from '../../../../operations/index.ts';
+import type { ApiContext } from '../../context.ts';
+import { allDigests, deliveryReader, type RunDigest, runReader } from './runs-data.ts';
+import type { Place, RunRow } from './runs-schemas.ts';
+
+export interface RunPlaces extends Delivered {
+  /** Null for a task that has not landed, and if git could not be read. */
+  placeOf(task: string): Static<typeof Place> | null;
+  readonly counts: Pick<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch'>;
+}
+
+/** `run` is the number of a run that exists, or its digest. */
+export async function readPlaces(context: ApiContext, run: string | RunDigest): Promise<RunPlaces> {
+  const { row, commits, tasks } = typeof run === 'string' ? (await (await runReader(context))!.digests([run]))[0]! : run;
+  const delivered = await (await deliveryReader(context)).read({ ...row, commits });
+  const { places, landing } = delivered;
+  // A follow-up edits the work of the earlier tasks of its conversation, after their evidence was gathered.
+  const landed = tasks.filter(({ state, isMerge }) => state === 'landed' && !isMerge);
+  const latest = new Map(landed.map(({ id, follows }) => [follows ?? id, id]));
+  const followedUp = new Set(landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)));
+  return {
+    ...delivered,
+    placeOf(task) {
+      const place = places.get(task);
+      return place === undefined ? null : { ...place, isChanged: place.isChanged || followedUp.has(task) };
+    },
+    counts: {
+      landedOn: landing && { branch: landing.branch, tasks: landing.tasks.size },
+      onlyOnRunBranch: [...places.values()].filter(({ kind }) => kind === 'run-branch').length,
+    },
+  };
+}
+
+/** Git is read only if the task's run is in this repository. Otherwise the place is the one that the fleet has recorded. */
+export async function fleetTaskPlace(context: ApiContext, work: FleetTask['work']): Promise<Static<typeof Place> | null> {
+  if (work?.state !== 'landed') return null;
+  const local = (await allDigests(context)).find(({ runId }) => runId === work.runId);
+  const task = local?.tasks.findLast(({ state, isMerge }) => state === 'landed' && !isMerge);
+  const found = task === undefined ? null : (await readPlaces(context, local!)).placeOf(task.id);
+  const isPushedOnly = work.branch !== null && (found?.kind === 'run-branch' || found?.kind === 'missing');
+  if (found !== null && !isPushedOnly) return { ...found, isChanged: found.isChanged || work.hasPushes };
+  return { kind: 'run-branch', branch: work.branch ?? `skein/${work.run}`, isChanged: work.hasPushes };
+}

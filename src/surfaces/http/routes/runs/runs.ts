@@ -1,0 +1,390 @@
+/**
+ * The routes that read the runs of coding agents and their tasks.
+ *
+ * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `places` says
+ * where a run's changes went: into pull requests, or onto the user's checked-out branch.
+ */
+import { runCredit } from '../../../../features/run/history/reputation/credit.ts';
+import { taskDetailText } from '../../../../core/structures/plain-names.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
+import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
+import type { Static } from 'typebox';
+import type { work } from '../../../../core/contracts/index.ts';
+import { requirementsLeftText } from '../../../../core/protocol/runs/completion.ts';
+import { dismissedTasks, originalId } from '../../../../features/run/delivery/dismissals.ts';
+import { listedRequirements } from '../../../../features/run/verdict/evidence-display.ts';
+import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
+import type { RunView } from '../../../../features/run/index.ts';
+import type { RunSnapshot } from '../../../../operations/repo/index.ts';
+import { Type } from '../../../../core/protocol/index.ts';
+import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
+import type { RunSummary } from '../../../shared/schema.ts';
+import { formatHalt, summarise, taskDocument, verdictDocument } from '../../../shared/summary.ts';
+import { attemptRole } from '../../../shared/attempt-text.ts';
+import { attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
+import { attemptMarks } from '../../../shared/diff-marks.ts';
+import { changeNotes } from '../../../shared/change-notes.ts';
+import { activeUsageLimits, usageLimitText } from '../../../shared/usage-limits.ts';
+import {
+  continueCommands,
+  isHeldForReproduction,
+  landedStatusText,
+  type Task as TaskSummary,
+  taskEvidenceLines,
+  concernsUser,
+} from '../../../shared/summary-text.ts';
+import { Page, PAGE, paginate } from '../../pagination.ts';
+import { type Route, route } from '../../route.ts';
+import { BOARD_ROUTES, countColumns, displayedState, taskColumns } from './board.ts';
+import { FLEET_TASK_ROUTES } from '../fleets/fleet-tasks.ts';
+import { findOwningFleetTask } from '../fleets/fleet-tasks-data.ts';
+import { RUN_ACTION_ROUTES } from './runs-actions.ts';
+import { ATTEMPT_ROUTES } from './runs-attempts.ts';
+import { describeCandidates } from './runs-candidates.ts';
+import {
+  heldChange,
+  taskList,
+  findRun,
+  findTask,
+  isInterrupted,
+  RUN_PARAMS,
+  TASK_PARAMS,
+  runReader,
+  displayedTaskState,
+} from './runs-data.ts';
+import { FINISH_ROUTES } from './runs-finish.ts';
+import { readPlaces, type RunPlaces } from './runs-places.ts';
+import { RUN_START_ROUTES } from './runs-start.ts';
+import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
+
+/** A graph with more tasks than this is sent without their titles. */
+const TITLES_MAX = 240;
+const FILTER = {
+  state: Type.Optional(Text),
+  search: Type.Optional(Type.String({ description: 'Part of an id or title' })),
+  around: Type.Optional(Type.String({ description: 'Only this task, those that it needs and those that need it' })),
+};
+
+export const RUN_ROUTES: readonly Route[] = [
+  route({
+    id: 'listRuns',
+    method: 'GET',
+    path: '/runs',
+    summary: 'List the runs, newest first',
+    role: 'viewer',
+    query: Type.Object(PAGE),
+    response: Page(RunRow),
+    live: 1000,
+    async handle({ context, query }) {
+      const reader = await runReader(context);
+      const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
+      const rows: Static<typeof RunRow>[] = [];
+      for (const digest of (await reader?.digests(items)) ?? [])
+        rows.push({ ...digest.row, ...(await readPlaces(context, digest)).counts });
+      return { items: rows, next };
+    },
+  }),
+  route({
+    id: 'listHeldChanges',
+    method: 'GET',
+    path: '/held-changes',
+    summary: 'List the changes of all runs that need review',
+    role: 'viewer',
+    query: Type.Object(PAGE),
+    response: Page(HeldChange),
+    live: 1000,
+    handle: async ({ context, query }) =>
+      paginate(
+        (await taskList(context)).waiting.filter(({ kind }) => kind === 'change').map(heldChange),
+        query,
+        ({ run, task }) => [-Number(run), task],
+      ),
+  }),
+  route({
+    id: 'getRun',
+    method: 'GET',
+    path: '/runs/:run',
+    summary: 'Get the state, cost and next step of a run',
+    role: 'viewer',
+    params: Type.Object(RUN_PARAMS),
+    response: Run,
+    live: 500,
+    async handle({ context, params }) {
+      const found = await findRun(context, params.run);
+      const halts = await found.fleet.halts();
+      const summary = summarise(found.view, {
+        versions: context.surface.versions,
+        now: found.asOf,
+        failOnOpen: false,
+        agentsFound: [],
+        notes: [],
+        interrupted: isInterrupted(found),
+        halts: halts.ok ? halts.value : [],
+      });
+      const columnOf = await taskColumns(context, params.run);
+      const columns = found.view.tasks.map((task) =>
+        columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
+      );
+      return { ...toRunResponse(found, summary, await readPlaces(context, params.run)), columns: countColumns(columns) };
+    },
+  }),
+  route({
+    id: 'listTasks',
+    method: 'GET',
+    path: '/runs/:run/tasks',
+    summary: 'List the tasks of a run, each after those that it needs',
+    role: 'viewer',
+    params: Type.Object(RUN_PARAMS),
+    query: Type.Object({ ...PAGE, ...FILTER }),
+    response: Type.Object({ ...Page(TaskRow).properties, total: Count }),
+    live: 500,
+    async handle({ context, params, query }) {
+      const matching = filterTasks((await findRun(context, params.run)).view.tasks, query);
+      const { items, next } = paginate(matching, query, ({ order }) => [order]);
+      const places = await readPlaces(context, params.run);
+      return { items: items.map((task) => taskRow(task, places)), next, total: matching.length };
+    },
+  }),
+  route({
+    id: 'getTaskGraph',
+    method: 'GET',
+    path: '/runs/:run/graph',
+    summary: 'Get the state and dependencies of all tasks of a run at once',
+    role: 'viewer',
+    params: Type.Object(RUN_PARAMS),
+    query: Type.Object(FILTER),
+    response: Type.Object({
+      items: Type.Array(
+        Type.Object({
+          id: Text,
+          title: Type.Optional(Type.String({ description: `Left out above ${TITLES_MAX} tasks` })),
+          state: Text,
+          needs: Type.Array(Count, { description: 'Positions in `items`' }),
+        }),
+      ),
+    }),
+    live: 1000,
+    async handle({ context, params, query }) {
+      const tasks = filterTasks((await findRun(context, params.run)).view.tasks, query);
+      const positions = new Map(tasks.map(({ spec }, at) => [spec.id, at]));
+      const items = tasks.map((task) => ({
+        id: task.spec.id,
+        ...(tasks.length > TITLES_MAX ? {} : { title: task.spec.title }),
+        state: displayedTaskState(task),
+        needs: task.spec.needs.flatMap((id) => positions.get(id) ?? []),
+      }));
+      return { items };
+    },
+  }),
+  route({
+    id: 'getTask',
+    method: 'GET',
+    path: '/runs/:run/tasks/:task',
+    summary: 'Get a task with its attempts and their verdicts',
+    role: 'viewer',
+    params: Type.Object(TASK_PARAMS),
+    response: Task,
+    live: 500,
+    async handle({ context, params }) {
+      const { task, live, view, fleet } = await findTask(context, params);
+      const summary = taskDocument(params.run, task);
+      // Find the newest follow-up of this task's conversation. Every follow-up has the id of the conversation's first task in
+      // `follows`. Follow-ups that only merge a commit are skipped.
+      const latest =
+        view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
+      const places = await readPlaces(context, params.run);
+      const last = task.attempts.at(-1);
+      const unmarked = last === undefined ? [] : attemptMarks(view.tasks, task, last).unmarked;
+      return {
+        ...taskRow(task, places),
+        live,
+        isDismissed: (await dismissedTasks(fleet.repository, view)).has(params.task),
+        hasReviewer: view.run.spec.reviewer !== undefined,
+        text: task.spec.text,
+        files: task.spec.claims,
+        needsReview: task.needsReview ?? [],
+        standing: task.state === 'held' ? requirementsLeftText(task.evidence) : landedStatusText(summary),
+        evidence: taskEvidenceLines(summary, 'full'),
+        reproduction: await readReproduction(fleet.repository, params.run, task, summary),
+        notes: [
+          ...changeNotes(summary),
+          ...unmarked.map((path) => `the diff of ${path} has no marks, because another task changed it meanwhile`),
+        ],
+        requirements: listedRequirements(summary.evidence?.reproduction?.requirements ?? []).map(
+          ({ text, status, tests, why = '' }) => ({ text, status, tests, why }),
+        ),
+        candidates: describeCandidates(task),
+        fleetTask: await findOwningFleetTask(context, params.run),
+        followUp: latest === task ? null : latest.spec.id,
+        pullRequest: places.pullRequestOf(params.task, task.follows),
+        addedBy: task.addedBy ?? null,
+        cancelledBy: task.cancelledBy ?? null,
+        messages: summary.messages ?? [],
+        next: summary.next ?? '',
+        attempts: summary.attempts.map(
+          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
+            // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
+            // `said` is the agent's last message, and `fence` is the attempt's number.
+            const record = task.attempts.find((each) => each.fence === fence)!;
+            const progress = progressOf(task, fence);
+            const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
+            const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
+            const checkResults = {
+              violations,
+              failure,
+              verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument),
+            };
+            const displayedOutcome = outcome === 'running' && !live ? 'interrupted' : outcome;
+            return {
+              attempt: fence,
+              agent,
+              outcome: displayedOutcome,
+              role: attemptRole(record, task.attempts, view.run.spec.evidence?.candidates),
+              label: attemptLabel(task, record),
+              evidence: attemptEvidenceLines(task, record),
+              startedAt,
+              durationMs,
+              cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
+              ...estimateFlag([rest]),
+              change,
+              filesTotal: outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
+              said,
+              decisions: decisionLines(rest.decisionRecord),
+              ...checkResults,
+            };
+          },
+        ),
+      };
+    },
+  }),
+  ...BOARD_ROUTES,
+  ...FLEET_TASK_ROUTES,
+  ...ATTEMPT_ROUTES,
+  ...RUN_ACTION_ROUTES,
+  ...FINISH_ROUTES,
+  ...RUN_START_ROUTES,
+];
+
+async function readReproduction(
+  repository: string,
+  run: string,
+  task: work.TaskRecord,
+  summary: TaskSummary,
+): Promise<Static<typeof Task>['reproduction']> {
+  const found = await reproductionPatch(repository, run, task);
+  if (found === null) return null;
+  return {
+    author: task.reproduction?.author ?? '',
+    ...('patch' in found ? { tests: found.patch, omitted: null } : { tests: '', omitted: found.omitted }),
+    failure:
+      isHeldForReproduction(summary) && task.evidence?.reproduction?.status === 'fails' ? task.evidence.reproduction.detail : '',
+  };
+}
+
+function filterTasks(
+  tasks: readonly work.TaskRecord[],
+  { state, search = '', around }: Partial<Record<keyof typeof FILTER, string>>,
+): work.TaskRecord[] {
+  const neighbours = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
+  return tasks
+    .filter((task) => state === undefined || displayedTaskState(task) === state)
+    .filter(({ spec }) => around === undefined || neighbours.has(spec.id) || spec.needs.includes(around))
+    .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
+}
+
+function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRow> {
+  const { id, title, needs } = task.spec;
+  const row = {
+    id,
+    title,
+    state: displayedTaskState(task),
+    detail: taskDetailText(task.detail),
+    needs,
+    attempts: task.attempts.length,
+  };
+  return { ...row, ...taskLabel(task), place: places.placeOf(id) };
+}
+
+function toRunResponse(
+  { view, runId }: RunSnapshot,
+  summary: RunSummary,
+  places: RunPlaces,
+): Omit<Static<typeof Run>, 'columns'> {
+  const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
+  const states: Record<string, number> = {};
+  for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
+  const usages = [
+    ...Object.values(view.run.used ?? {}),
+    ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
+  ];
+  const next = nextCommands(summary, states, places.counts.onlyOnRunBranch);
+  // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
+  const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
+  return {
+    run,
+    phase,
+    reason,
+    status: summary.exit.why,
+    branch: summary.branch.replace('refs/heads/', ''),
+    startedAt,
+    endedAt,
+    agents: summary.agents.map(({ name }) => name),
+    tasks: view.tasks.length,
+    landed,
+    states,
+    cost: {
+      ...runCost(view),
+      // The budget that the user set, or else the default budget.
+      limit: cost.cap ?? limits.all?.cost ?? null,
+    },
+    tokens: { used: usages.reduce((sum, { tokens }) => sum + tokens, 0), limit: limits.all?.tokens ?? null },
+    ...places.counts,
+    pullRequests: [...places.pullRequests],
+    baseline: summary.baseline?.verdicts ?? [],
+    findings: summary.probes.flatMap(({ findings }) => findings.map(({ kind, title, show }) => ({ kind, title, show }))),
+    notes: [...runNotes(summary), ...creditNotes(view)],
+    alerts: [
+      ...halts.map(formatHalt),
+      ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
+      ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
+    ],
+    next,
+    startedBy: view.run.spec.startedBy ?? null,
+    resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
+  };
+}
+
+function creditNotes(view: RunView): string[] {
+  const { items, shares } = runCredit(view);
+  if (items === 0 || shares.length < 2) return [];
+  const list = shares.map(({ agent, share }) => `${agent} ${Number(share.toFixed(1))}`).join(', ');
+  return [`credit for ${items} fixed ${items === 1 ? 'item' : 'items'}: ${list}`];
+}
+
+function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
+  return [
+    ...skipped.map(({ id, reason, branch, pullRequest }) =>
+      reason === 'landed'
+        ? `${id} was skipped: it has landed`
+        : `${id} was skipped: it is ${reason === 'ready' ? 'ready on' : 'in'} ${pullRequest ?? branch}`,
+    ),
+    ...(baseline?.notes ?? []),
+    ...probes.flatMap(({ says, state, detail, measures, notes, more }) => [
+      ...(state === 'failed' || state === 'passed-over' ? [`the search for ${says} did not finish: ${detail}`] : []),
+      ...(more > 0 ? [`the search for ${says} found ${more} more`] : []),
+      ...measures.map(({ text }) => text),
+      ...notes,
+    ]),
+  ];
+}
+
+/**
+ * The commands that the user should run next. `states` counts the tasks by state, and `toLand` is the number of landed tasks
+ * that only the run's branch has.
+ */
+function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, toLand: number): string[] {
+  const { run, phase } = summary;
+  if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
+  if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
+  return [...('open' in states ? [`skein resume ${run}`] : []), ...(toLand > 0 ? [`skein land ${run}`] : [])];
+}
