@@ -27,7 +27,7 @@ export {
   READ_RECORDS_MAX,
   isKey,
 } from './cold-records.ts';
-export { type Clock } from './clock.ts';
+export type { Clock } from './clock.ts';
 export {
   type Commit,
   type Ledger,
@@ -44,11 +44,11 @@ export {
   StoreError,
   type Survives,
 } from './store.ts';
-export { type Activities, type ActivityRequest, type Permit } from './activities.ts';
-export { type Bus, type Membership, type NatsPlace } from './bus.ts';
-export { type BlobRef } from './blobs.ts';
-export { type Telemetry } from './telemetry.ts';
-export { type Receive } from '../protocol/index.ts';
+export type { Activities, ActivityRequest, Permit } from './activities.ts';
+export type { Bus, Membership, NatsPlace } from './bus.ts';
+export type { BlobRef } from './blobs.ts';
+export type { Telemetry } from './telemetry.ts';
+export type { Receive } from '../protocol/index.ts';
 export {
   assertFits,
   type Register,
@@ -57,19 +57,13 @@ export {
   RegisterError,
   type Swapped,
 } from './coordination-store.ts';
-export { type Directory, type Placed, type Placement } from './directory.ts';
+export type { Directory, Placed, Placement } from './directory.ts';
 export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
-export {
-  type Journal,
-  type JournalClass,
-  type JournaledCommit,
-  type JournaledIncarnation,
-  type JournalInput,
-} from './journal.ts';
+export type { Journal, JournalClass, JournaledCommit, JournaledIncarnation, JournalInput } from './journal.ts';
 export type { LocalInput, LocalRequest } from './local-input.ts';
 export { type Action, approvalText, type Decision, type Gate, readApproval } from './gate.ts';
-export { type Halt, type HaltRecord, type HaltState, type Observed, type PermissionLease } from './halt.ts';
+export type { Halt, HaltRecord, HaltState, Observed, PermissionLease } from './halt.ts';
 export {
   type CommitsPage,
   type History,
