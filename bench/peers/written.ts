@@ -14,7 +14,11 @@ export async function measureWritten(): Promise<Measurement[]> {
     const server = await startPostgres(directory);
     const before = await readLogPosition(server);
     const stop = async (): Promise<void> => {
-      bytes = (await readLogPosition(server).finally(() => server.stop())) - before;
+      try {
+        bytes = (await readLogPosition(server)) - before;
+      } finally {
+        await server.stop();
+      }
     };
     return { ...server, stop };
   };
@@ -33,6 +37,10 @@ export async function measureWritten(): Promise<Measurement[]> {
 async function readLogPosition({ ports }: Server): Promise<number> {
   const database = await Database.open({ url: `postgres://postgres@127.0.0.1:${ports[0]}/postgres` });
   const query = "SELECT (pg_current_wal_insert_lsn() - '0/0')::float8 AS position";
-  const [row] = await database.query<{ position: number }>(query).finally(() => database.close());
-  return row!.position;
+  try {
+    const [row] = await database.query<{ position: number }>(query);
+    return row!.position;
+  } finally {
+    await database.close();
+  }
 }

@@ -101,7 +101,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     expect(await history('bob', 'orders')).toHaveLength(6);
     const lastPrompt = requests.findLast(({ messages }) => messages.at(-1).content === said.at(-1));
     expect(lastPrompt.messages.map(({ content }) => content)).toEqual(echoed(said).slice(0, -1));
-    expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.toSorted());
+    expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.map(String).toSorted());
     expect([requests.length, await app.deadLetters()]).toEqual([3 + said.length + 2 * orders.length, []]);
     await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
   });

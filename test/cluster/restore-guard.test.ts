@@ -22,7 +22,7 @@ const Say = defineContract('say', Type.Object({ from: Type.String(), text: Type.
   result: Type.String(),
 });
 /** Answers with the user's previous text. */
-const desk = (onSay = () => {}) =>
+const desk = (onSay = (): unknown => undefined) =>
   fleet({
     name: 'shop',
     agents: [

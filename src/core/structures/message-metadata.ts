@@ -40,5 +40,5 @@ export function pickMetadata<T extends Partial<Record<MetadataName, unknown>>>(
     metadata ??= {};
     metadata[name] = source[name];
   }
-  return metadata as Pick<T, MetadataName> | undefined;
+  return metadata;
 }

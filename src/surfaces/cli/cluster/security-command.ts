@@ -80,7 +80,7 @@ async function revoke({ database, fleet }: ClusterLink, node: string): Promise<R
   const enrolledKeys = await KeyTable.enrolledBy(database, fleet.name, node);
   const enrolled = [
     'It enrolled these member keys, which stay admitted. Revoke any that you do not know with skein mesh revoke NAME:',
-    ...enrolledKeys.map(({ key, members }) => clean(`  ${key}  ${members.join(', ')}`)),
+    ...enrolledKeys.map(({ key, members: names }) => clean(`  ${key}  ${names.join(', ')}`)),
   ];
   return [
     { node, locked: true, enrolledKeys },
