@@ -234,7 +234,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     const place = await ownServer();
     const { postgres } = place;
     const crashed = Promise.withResolvers();
-    const running = await place.open(desk(), { onEvent: (event) => event.kind === 'crashed' && crashed.resolve(event.detail) });
+    const onEvent = (event) => event.kind === 'crashed' && crashed.resolve(event.detail);
+    // The lease outlasts the restore, so the partition reaches the database before a renewal does.
+    const leaseMs = 30_000;
+    const running = await place.open(desk(), { onEvent, leaseMs });
     await say(running, 'ann', 'Quixobar');
     await postgres.program('pg_basebackup', '-d', place.store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
     await running.forgetUser('ann');
@@ -247,7 +250,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await (kind === 'a snapshot' ? postgres.run() : place.promote());
     expect([await crashed.promise, await answer]).toEqual([expect.stringContaining('was restored'), 'refused']);
     await running.close();
-    expect(await say(await place.open(desk()), 'ann')).toBe('');
+    expect(await say(await place.open(desk(), { leaseMs }), 'ann')).toBe('');
   });
 
   it('a node that was down removes a deleted chat from its policy log', async () => {

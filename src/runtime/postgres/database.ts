@@ -49,6 +49,11 @@ export interface Queryable {
 }
 
 export class Database implements Queryable {
+  /**
+   * Rejects if the database must not be used. It runs on each new connection, and before a host reloads its records, because a
+   * connection to a pooler can outlive the server.
+   */
+  checkUsable: ((connection: Queryable) => Promise<void>) | undefined;
   readonly #address: StoreAddress;
   readonly #connector: Connector;
   /** Tracks which server is the primary. Its `search` probes all servers over new connections. */
@@ -238,8 +243,10 @@ export class Database implements Queryable {
       this.#sessions.set(client, session);
       client.once('end', () => this.#sessions.delete(client));
       await session.configure();
-      if (await this.#primary.accepts(client)) return session;
-      throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
+      if (!(await this.#primary.accepts(client)))
+        throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
+      await this.checkUsable?.(session);
+      return session;
     } catch (error) {
       client.release(true);
       throw error;

@@ -3,7 +3,7 @@
  * `skein forget --apply` stores them in `pending_erasure` and `pending_memory_erasure`, and the first node that starts repeats
  * them. `erasure_origin` has the identity of each database as of the last time that it was known to have every erasure.
  */
-import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
+import { type Database, type Queryable, migrate } from '../../../../runtime/postgres/index.ts';
 import type { ErasureNote } from '../../users/types.ts';
 
 const MIGRATIONS = [
@@ -96,6 +96,6 @@ export function migrateErasures(database: Database): Promise<void> {
   return migrate(database, 'erasure', MIGRATIONS);
 }
 
-export async function hasTable(database: Database, name: string): Promise<boolean> {
+export async function hasTable(database: Queryable, name: string): Promise<boolean> {
   return (await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = $1", [name])).length > 0;
 }

@@ -6,7 +6,8 @@
 /* oxlint-disable no-await-in-loop -- polling */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import { retryDuringOutage } from '../../../../runtime/postgres/index.ts';
+import { StoreError } from '../../../../core/ports/index.ts';
+import { type Queryable, retryDuringOutage } from '../../../../runtime/postgres/index.ts';
 import { compareHeads, ErasureCopy } from './erasure-copy.ts';
 import { createErasureLog, type LogHead, readLogHead } from './erasure-log.ts';
 import { hasTable } from './erasure-table.ts';
@@ -67,6 +68,7 @@ export class RestoreGuard implements NodePlugin {
     if (this.#state === 'starting') await this.#startFollowing();
     node.monitor({ degraded: () => (this.#state === 'degraded' ? [this.#problem] : []) });
     node.beforeRenewal = () => this.#checkLog();
+    database.checkUsable = (connection) => this.#refuseShorterLog(connection);
   }
 
   /** Repeats `attempt` until it returns null instead of a reason to wait. */
@@ -112,12 +114,27 @@ export class RestoreGuard implements NodePlugin {
     this.#state = 'following';
   }
 
-  /** Runs before each renewal of the lease, so that no partition opens in a database that has lost an erasure. */
+  get #knownVersion(): number {
+    return Math.max(this.#version, this.copy.position?.version ?? 0);
+  }
+
+  /**
+   * The database can return before the lease ends, and be read before the next renewal. If it has lost an erasure, it counts as
+   * unavailable, except on the heartbeat's connection.
+   */
+  async #refuseShorterLog(connection: Queryable): Promise<void> {
+    const known = this.#knownVersion;
+    if (known === 0 || this.#state === 'degraded') return;
+    const head = (await hasTable(connection, 'erasure_head')) ? await readLogHead(connection, this.#node.fleet.name) : null;
+    if (head === null || head.version < known) throw new StoreError('busy', describeRestore(this.#node.database));
+  }
+
+  /** Runs before each renewal of the lease, and stops the node if the database has lost an erasure. */
   async #checkLog(): Promise<void> {
     const { heartbeatDatabase: database, fleet } = this.#node;
     if (this.#state === 'failed') throw new Error(this.#problem);
     const isFollowing = this.#state === 'following';
-    const known = Math.max(this.#version, this.copy.position?.version ?? 0);
+    const known = this.#knownVersion;
     const head = await readLogHead(database, fleet.name).catch(async (error: unknown): Promise<LogHead> => {
       this.#checkedAt = -Infinity;
       if (error instanceof SkeinError && error.retryable) throw error;
@@ -151,7 +168,7 @@ export class RestoreGuard implements NodePlugin {
 
   /** `fallen` is the log's head, if only that shows the restore. */
   async #onRestored(problem: string, fallen: LogHead | null): Promise<void> {
-    const { database, fleet } = this.#node;
+    const { heartbeatDatabase: database, fleet } = this.#node;
     if (this.#state !== 'following') return;
     this.copy.freeze();
     if (fallen !== null && fallen.settledAt <= this.copy.position!.settledAt) {
@@ -185,7 +202,8 @@ export class RestoreGuard implements NodePlugin {
   }
 
   async #needsList(): Promise<boolean> {
-    for (const { database } of this.#checks) if (await hasUsersOrMembers(database, this.#node.fleet.name)) return true;
+    const databases = [this.#node.heartbeatDatabase, ...this.#checks.slice(1).map(({ database }) => database)];
+    for (const database of databases) if (await hasUsersOrMembers(database, this.#node.fleet.name)) return true;
     return this.#options.hasUsers;
   }
 }

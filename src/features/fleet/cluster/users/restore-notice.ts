@@ -90,7 +90,7 @@ export class RestoreCheck {
 
   /** Tells the other nodes of a restore that has kept the identity, unless the list was supplied since `head` was read. */
   async markRestored(head: LogHead): Promise<void> {
-    await this.#node.database.query(
+    await this.#node.heartbeatDatabase.query(
       `INSERT INTO skein.erasure_origin SELECT fleet, $2, $3 FROM skein.erasure_head WHERE fleet = $1 AND settled_at = $4 FOR UPDATE
        ON CONFLICT (fleet, region) DO UPDATE SET copy = $3`,
       [this.#node.fleet.name, this.#region, RESTORED, head.settledAt],
