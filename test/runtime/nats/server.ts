@@ -54,8 +54,12 @@ export class NatsServer {
     const file = join(this.#directory, 'server.conf');
     const store = `{ store_dir: "${this.#directory}/store", max_memory_store: 64MB, max_file_store: 256MB }`;
     writeFileSync(file, `listen: "127.0.0.1:${this.port}"\n${this.#settings}\njetstream ${store}\n`);
-    this.#process = spawn('nats-server', ['-c', file], { stdio: 'ignore' });
-    while (!(await answers(this.port))) await after(5);
+    const server = spawn('nats-server', ['-c', file], { stdio: 'ignore' });
+    this.#process = server;
+    while (!(await answers(this.port))) {
+      if (server.exitCode !== null) throw new Error(`nats-server exited with ${server.exitCode}: is port ${this.port} taken?`);
+      await after(5);
+    }
   }
 
   /** As a machine that loses its power would, but for its disk. */
@@ -87,5 +91,7 @@ function answers(port: number): Promise<boolean> {
     const socket = connect(port, '127.0.0.1');
     socket.once('data', () => resolve(socket.destroy().destroyed));
     socket.once('error', () => resolve(false));
+    socket.once('close', () => resolve(false));
+    socket.setTimeout(5000, () => socket.destroy());
   });
 }
