@@ -71,7 +71,7 @@ it('an erasure removes the temporary files of killed processes', async () => {
   await leave(
     'promises.rename',
     /part$/,
-    'memory.ts',
+    'entry/memory.ts',
     `const memory = await m.openMemory({ home: '${newHome()}' });
     await memory.learn({ text: 'Quixobar' });
     await memory.export('${top}/exports/all.jsonl')`,
