@@ -1,4 +1,4 @@
-/** Makes compiled code smaller while it stays readable. */
+/** Makes compiled code and declarations smaller. */
 import ts from 'typescript-classic';
 
 // The compiler's own `removeComments` would also remove the TSDoc from the declarations.
@@ -8,11 +8,11 @@ const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind
 const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?', '{', '}', '(', ')', ';', '[', ']']);
 
 /**
- * Removes comments, the spaces around punctuation and a block's last semicolon, and indents with tabs. Lines and names stay, for stack
+ * Removes comments, indentation, the spaces around punctuation and a block's last semicolon. Lines and names stay, for stack
  * traces.
  */
 export function compactJavaScript(code: string): string {
-  return withoutSpaces(indentWithTabs(printer.printFile(parse(code))));
+  return withoutSpaces(printer.printFile(parse(code)));
 }
 
 function withoutSpaces(code: string): string {
@@ -26,7 +26,7 @@ function withoutSpaces(code: string): string {
       return;
     }
     const start = node.getStart(file);
-    const gap = code.slice(node.pos, start);
+    const gap = code.slice(node.pos, start).replaceAll(/\n +/g, '\n');
     const token = code.slice(start, node.end);
     const isTight = TIGHT.has(previous) || TIGHT.has(token);
     if (token === '}' && isAfterTerminator) parts.pop();
@@ -38,7 +38,7 @@ function withoutSpaces(code: string): string {
   return parts.join('');
 }
 
-/** Also for declarations. Text inside literals is unchanged. */
+/** For declarations, which users read. Text inside literals is unchanged. */
 export function indentWithTabs(code: string): string {
   const literals: (readonly [start: number, end: number])[] = [];
   const visit = (node: ts.Node): void => {
