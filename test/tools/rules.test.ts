@@ -541,7 +541,14 @@ describe('the tools in a copy of the house', () => {
   beforeAll(() => {
     copy = mkdtempSync(join(tmpdir(), 'skein-house-'));
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
-    for (const file of ['.oxlintrc.json', 'tsconfig.base.json', 'LICENSE', 'package.json', 'design/decisions']) {
+    for (const file of [
+      '.oxlintrc.json',
+      'tools/lint-rules.ts',
+      'tsconfig.base.json',
+      'LICENSE',
+      'package.json',
+      'design/decisions',
+    ]) {
       cpSync(join(root, file), join(copy, file), { recursive: true });
     }
     const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };
@@ -596,6 +603,12 @@ describe('the tools in a copy of the house', () => {
     expect(out).toMatch(/ports\/node\.ts.*no-restricted-imports/);
     expect(out).toMatch(/floating\.ts.*no-floating-promises/);
     expect(out).not.toMatch(/src\/runtime\/embedded\/index\.ts/);
+  });
+
+  it('refuse a tuple assignment that is no swap: the linter', () => {
+    plant('src/platform/tuples.ts', 'export let [a, b] = [1, 2];\n[a, b] = [b, a];\n[a, b] = [b, 3];\n');
+    const { out } = run('oxlint', '--format=unix', 'src/platform');
+    expect(out.match(/(?<=tuples\.ts:)\d+(?=.*no-tuple-assignment)/g)).toEqual(['1', '3']);
   });
 
   it('refuse the same and more with what to do about it: tidy', () => {
