@@ -13,7 +13,7 @@ const STACK_FRAME = /^ +at (?:.*? \(|async )?(.+):(\d+):\d+\)?$/gm;
 const IGNORE_COMMENT = /(?:\/\/|\/\*)\s*skein-ignore\b/;
 const THIS_FILE = toPath(import.meta.url ?? '');
 /** Empty if Skein is bundled with the user's code, because they then cannot be told apart. */
-const SKEIN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
+const OWN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
   const root = /^(.*)\/(?:src|dist)\/features\/flow\/[^/]+$/.exec(THIS_FILE)?.[1];
   return root === undefined ? [] : [`${root}/${directory}/`];
 });
@@ -134,7 +134,7 @@ function readSource(file: string): string {
 }
 
 function isSkeinFile(file: string): boolean {
-  return file === THIS_FILE || SKEIN_DIRECTORIES.some((directory) => file.startsWith(directory));
+  return file === THIS_FILE || OWN_DIRECTORIES.some((directory) => file.startsWith(directory));
 }
 
 function toPath(url: string): string {

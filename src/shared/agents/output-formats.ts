@@ -18,7 +18,7 @@ export function jsonFormat(format: AgentFormat, sink: Sink): ((event: Fields) =>
 
 type OtherFormat = Exclude<AgentFormat, Preset['usage']>;
 
-const SKEIN_LINES: OutputTraits = {
+const OWN_LINES: OutputTraits = {
   usageParser,
   estimatesCost: false,
   journalReader: null,
@@ -42,9 +42,9 @@ const OTHER_FORMATS: Readonly<Record<OtherFormat, OutputTraits>> = {
     eventTranscriber: null,
     transcribeLine: null,
   },
-  'skein-jsonl': SKEIN_LINES,
+  'skein-jsonl': OWN_LINES,
   // The program behind the client may be Gemini, which reports its retries as plain text.
-  'acp-jsonl': { ...SKEIN_LINES, transcribeLine: gemini.output.transcribeLine },
+  'acp-jsonl': { ...OWN_LINES, transcribeLine: gemini.output.transcribeLine },
 };
 
 /**
