@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { checkMeasurements, type Measurement, missesTarget, table } from './bench/measurement.ts';
 
 const SUFFIX = '.bench.ts';
-const PAGES = ['docs/performance.md', 'bench/*.md'];
+const PAGES = ['docs/performance.md', 'docs/benchmarks/*.md'];
 const directory = join(process.cwd(), 'bench');
 
 /** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
