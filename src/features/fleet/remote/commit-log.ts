@@ -22,6 +22,8 @@ export interface Execution {
   readonly run: string;
   /** When the member was asked to prepare. Default: now. */
   readonly begunAt?: number;
+  /** Whether a caller may use the id for another action once it has expired. */
+  readonly isReusable?: boolean;
 }
 
 /** Keeps a log from refusing an id that the fleet has let expire, or one that cannot be stored. */
@@ -62,7 +64,8 @@ export class CommitLog {
   isRepeat(execution: Execution): boolean {
     const [action, run] = hashes(execution);
     const known = this.#runs.get(action);
-    return known !== undefined && known.run !== run && Date.now() - known.at < (this.#leniency?.keepMs ?? Infinity);
+    if (known === undefined || known.run === run) return false;
+    return execution.isReusable !== true || Date.now() - known.at < (this.#leniency?.keepMs ?? Infinity);
   }
 
   /** Adds an execution that is no repeat. Returns null if there is no write to wait for. */

@@ -2,7 +2,9 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, StorageError } from '../../../../core/kernel/index.ts';
+import type { Contract } from '../../../../core/protocol/index.ts';
 import type { HostOperation } from '../../../mesh/core/index.ts';
+import { operationCaller } from '../../names.ts';
 import { CommitLog, type Execution, repeatMessage } from '../../remote/commit-log.ts';
 
 /** A fleet may let an idempotency key expire after a day, which it counts from a moment before the members prepare. */
@@ -11,7 +13,7 @@ const KEY_MS = 86_400_000 - 60_000;
 export interface CommitLogPlace {
   readonly fleet: string;
   readonly directory: string;
-  /** Whether the user chose the directory. Only then is it created, and are its ids required and kept beyond a day. */
+  /** Whether the user chose the directory. Only then is it created, must its writes succeed, and does no id expire. */
   readonly isChosen: boolean;
 }
 
@@ -26,12 +28,14 @@ interface OpenRun {
 export class JoinedCommits {
   readonly #place: CommitLogPlace | undefined;
   readonly #log: CommitLog;
+  readonly #withStableKeys: ReadonlySet<string>;
   readonly #runs = new Map<string, OpenRun>();
   #hasWarned = false;
 
   /** Without a place, the ids are kept in memory only. */
-  constructor(place: CommitLogPlace | undefined) {
+  constructor(place: CommitLogPlace | undefined, actions: readonly Pick<Contract, 'type' | 'stableKeys'>[]) {
     this.#place = place;
+    this.#withStableKeys = new Set(actions.filter(({ stableKeys }) => stableKeys).map(({ type }) => type));
     const leniency =
       place?.isChosen === true ? undefined : { keepMs: KEY_MS, onStorageError: (error: unknown) => this.#warn(error) };
     this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`), leniency);
@@ -52,9 +56,10 @@ export class JoinedCommits {
   }
 
   /** Called before members prepare. */
-  open({ id, run }: HostOperation): void {
+  open({ id, run, action }: HostOperation): void {
     if (this.#runs.has(run)) return;
-    const execution = { fleet: this.#place?.fleet ?? '', id, run, begunAt: Date.now() };
+    const isReusable = operationCaller(id) === null && !this.#withStableKeys.has(action);
+    const execution = { fleet: this.#place?.fleet ?? '', id, run, begunAt: Date.now(), isReusable };
     this.#runs.set(run, { execution, refusal: this.#log.isRepeat(execution) ? repeatMessage(id) : null });
   }
 

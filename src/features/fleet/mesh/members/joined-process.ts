@@ -69,7 +69,7 @@ export class JoinedProcess {
 
   constructor(options: JoinMeshOptions, locate: () => string | number, commitLog?: CommitLogPlace) {
     const { clock = systemClock(), actions = [] } = options;
-    this.#commits = options.commitLog === false || actions.length === 0 ? null : new JoinedCommits(commitLog);
+    this.#commits = options.commitLog === false || actions.length === 0 ? null : new JoinedCommits(commitLog, actions);
     this.#options = options;
     this.#locate = locate;
     this.#onError =
