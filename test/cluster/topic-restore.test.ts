@@ -17,6 +17,7 @@ const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
 const Charge = defineContract('charge', Type.Object({ n: Type.Integer(), at: Type.Number() }), { orderingKey: 'n' });
 const range = (from, to) => Array.from({ length: to - from }, (_, index) => from + index);
 const orders = (from, to) => range(from, to).map((n) => JSON.stringify({ n }));
+const STARTED_AT = BigInt(Date.now());
 let names = 0;
 
 /** A payment service that acts once for each idempotency key. */
@@ -158,6 +159,22 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     let broker;
     beforeAll(async () => void (broker = await startKafka()), 300_000);
     afterAll(() => broker?.stop());
+
+    it.each(Object.keys(deployments))('charges for a recreated topic with the same timestamps, %s', async (mode) => {
+      const topic = `t${(names += 1)}`;
+      const payments = new Payments();
+      const deployment = await deployments[mode]();
+      for (const n of [0, 1, 2]) {
+        await broker.createTopic(topic);
+        await broker.produceTo(topic, 0, [{ value: Buffer.from(orders(n, n + 1)[0]), timestamp: STARTED_AT }]);
+        const app = await deployment.open(shop({ kafka: { brokers: broker.brokers }, topic }, payments));
+        await until(() => payments.chargedOrders.includes(n));
+        await app.drain();
+        await broker.deleteTopic(topic);
+      }
+      expect(payments.chargedOrders).toEqual([0, 1, 2]);
+    });
+
     topicCases(async () => {
       const topic = `t${(names += 1)}`;
       await broker.createTopic(topic);

@@ -48,6 +48,8 @@ export interface StartedFleet {
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** In a cluster: whether a node runs a release whose sources keep their positions at the broker. */
   readonly hasOlderSources?: () => boolean;
+  /** In a cluster: whether a node runs a release that would give the records of a recreated topic other keys. */
+  readonly hasOlderKeys?: () => boolean;
   /** In a cluster: whether a node runs a release without the agent `skein-sink`, and with another mapping of Kafka keys. */
   readonly hasOlderSinks?: () => boolean;
   /** Adds the sources and sinks to the fleet's status, metrics and alerts. */

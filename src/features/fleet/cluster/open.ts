@@ -203,6 +203,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         directory,
         savePositions: partitions.savePositions,
         hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
+        hasOlderKeys: () => !everyNodeSupports(node.view, 'work-ids'),
         hasOlderSinks: () => !everyNodeSupports(node.view, 'refused-outputs'),
         monitorConnectors: (given) => void (monitor = given),
         isLeader,

@@ -23,6 +23,8 @@ export type SourcePosition = {
   readonly start?: SourceStart;
   /** The source starts at `time`, and has yet to ask the broker for that offset. */
   readonly isPending?: true;
+  /** The topic has replaced one that this source read, so the idempotency keys of its records include `log`. */
+  readonly isRecreated?: true;
 };
 
 /** `isInherited` means that the source took the offset over from another reader, such as Skein 0.3.0. */
@@ -48,6 +50,7 @@ export const SavePositions: Contract<PositionChange> = defineContract(
         isShared: Type.Boolean(),
         start: Type.Optional(Type.Object({ offset: Count, isInherited: Type.Boolean() })),
         isPending: Type.Optional(Type.Literal(true)),
+        isRecreated: Type.Optional(Type.Literal(true)),
       }),
     ),
   }),

@@ -271,7 +271,7 @@ class KafkaReader {
 
 function toRecord(
   topic: string,
-  { log, partition }: Position,
+  { log, partition, isRecreated }: Position,
   offset: number,
   batch: Kafka.RecordsBatch,
   record: Kafka.KafkaRecord,
@@ -280,11 +280,12 @@ function toRecord(
   const timestamp = Number((batch.attributes & LOG_APPEND_TIME) === 0 ? created : batch.maxTimestamp);
   const header = (name: string): string | undefined => record.headers.find(([key]) => String(key) === name)?.[1]?.toString();
   const headers = Object.fromEntries(record.headers.map(([name, value]) => [String(name), value ?? new Uint8Array()]));
+  // A recreated topic repeats its offsets, and a producer chooses the time, so only the topic's id is sure to differ.
+  const place = `${partition}/${offset}/${created}`;
   return {
-    // Includes the time, because a recreated topic repeats its offsets.
-    id: header('skein-work-id') || header('skein-id') || `${partition}/${offset}/${created}`,
-    // A producer chooses the time, so only the topic's id is sure to differ.
-    identity: header('skein-work-id') || `${log}/${partition}/${offset}/${created}`,
+    // Keys without the topic's id are stored, and a batch that is read again must keep them.
+    id: header('skein-work-id') || header('skein-id') || (isRecreated === true ? `${log}/${place}` : place),
+    identity: header('skein-work-id') || `${log}/${place}`,
     position: `partition ${partition}, offset ${offset}`,
     traceparent: header('traceparent'),
     raw: { topic, partition, offset, timestamp, key: record.key, headers, value: record.value },

@@ -33,8 +33,9 @@ export async function placePartitions(
   const first = positions.get(0);
   // A broker before Kafka 2.8 has no topic ids. The client then gives the name or zeros, which prove nothing.
   const isOther = (old: string): boolean => old !== log && ![old, log].some((id) => id === topic || /^[0-]*$/.test(id));
-  if (first !== undefined && isOther(first.log))
-    await reportGap(`the topic was deleted and created again, with the id ${log}, and is read from its start`);
+  const isReplaced = first !== undefined && isOther(first.log);
+  const isRecreated = isReplaced ? session.fleet.hasOlderKeys?.() !== true : first?.isRecreated === true;
+  if (isReplaced) await reportGap(`the topic was deleted and created again, with the id ${log}, and is read from its start`);
   const asksGroup = first === undefined || (isFirstLook && first.isShared);
   const committed = asksGroup ? await group.read() : new Map<number, GroupOffset>();
   if (first === undefined && [...committed.values()].some(({ mark }) => mark === undefined))
@@ -51,7 +52,7 @@ export async function placePartitions(
     const given = committed.get(partition);
     const known = old === undefined || isOther(old.log) ? undefined : old;
     const epoch = (old?.epoch ?? 0) + Number(old !== known);
-    const base = { partition, log, epoch, next: known?.next ?? 0, time: known?.time ?? 0 };
+    const base = { partition, log, epoch, next: known?.next ?? 0, time: known?.time ?? 0, ...(isRecreated && { isRecreated }) };
     if (given !== undefined) {
       // A mark means that the group's offset is this fleet's own, and may be from after the backup that it was restored from.
       const start = given.mark ?? { offset: given.offset, isInherited: true };
