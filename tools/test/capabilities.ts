@@ -40,6 +40,7 @@ const PATTERNS = {
     '{src,test}/surfaces/**',
     'test/{packed,public-api}/**',
     'test/cluster/console*',
+    'test/real/site',
     'test/manual/guides-console',
     'test/manual/{cli,getting-started,http-api,readme}',
   ],

@@ -39,6 +39,12 @@ function plainMarkdown(md) {
   };
 }
 
+/** Guides come first in a search, and history last. The function is sent to the browser as text, so it can use no other. */
+const boostDocument = (id) => {
+  if (/^\/docs\/(?:guides\/|getting-started|concepts|troubleshooting|designs)/.test(id)) return 8;
+  return /^\/(?:CHANGELOG|docs\/upgrading)/.test(id) ? 0.2 : 1;
+};
+
 export default defineConfig({
   title: 'Skein',
   description: 'Run a fleet on your work, within your limits, and prove what happened',
@@ -47,7 +53,7 @@ export default defineConfig({
   ignoreDeadLinks: true, // tools/docs.ts checks the links, also those to source files, which are not pages
   markdown: { anchor: { slugify }, attrs: { disable: true }, config: plainMarkdown },
   themeConfig: {
-    search: { provider: 'local' },
+    search: { provider: 'local', options: { miniSearch: { searchOptions: { boostDocument } } } },
     nav: [
       { text: 'Manual', link: '/docs/README' },
       { text: 'Examples', link: '/examples/README' },
