@@ -1,6 +1,6 @@
 /**
  * Implements `skein proof`: exports the history of one input message, with the Merkle proofs that link it to signed ledger
- * checkpoints. docs/reference/ledger.md describes the format.
+ * checkpoints. design/formats/ledger.md describes the format.
  *
  * The ledger holds a digest of each commit, computed from one hash for each *part* of the commit (an input or a write). A proof
  * can therefore reveal the parts about this message, and give only the hashes of the others. The hashes are salted, so that a

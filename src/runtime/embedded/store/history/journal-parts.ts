@@ -1,7 +1,7 @@
 /**
  * Splits a journaled commit into parts (its inputs and writes), each with a salted hash, called its leaf. The ledger stores one
  * digest of those hashes, so a part can be shown to an auditor without the others, or erased without changing the digest.
- * docs/reference/ledger.md describes the format.
+ * design/formats/ledger.md describes the format.
  */
 import { createHash, hash, randomUUID } from 'node:crypto';
 import type { JournalInput, RecordWrite } from '../../../../core/ports/index.ts';
