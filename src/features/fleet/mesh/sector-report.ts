@@ -1,7 +1,7 @@
 /**
  * Signs and stores a sector report, which says what one node's mesh members answered or did in one action or gather. The node
  * signs once for all of them. The report is stored as a blob and the ledger gets only its hash, so the traffic between nodes does
- * not grow with the number of members. docs/reference/ledger.md describes the format.
+ * not grow with the number of members. design/formats/ledger.md describes the format.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
