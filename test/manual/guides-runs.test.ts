@@ -1,5 +1,7 @@
-/** Follows the guides about runs of coding agents from top to bottom. */
+/** Follows the guides about runs of coding agents from top to bottom, and checks the opening examples of their reference pages. */
 import { expect, test } from 'vitest';
+import { parseSkeinFile } from '../../src/features/run/config/index.ts';
+import { blockOf, blocksOf } from './examples.ts';
 import { followGuide } from './guide.ts';
 import { shopProject } from './shop-project.ts';
 
@@ -32,4 +34,24 @@ test('the goals guide works as written', { timeout: TIMEOUT_MS }, async () => {
   const project = shopProject({ 'src/cart.js': "import './tax.js';\n", 'src/tax.js': "import './cart.js';\n" });
   await followGuide('docs/guides/goals.md', project);
   expect((await project.run('git show skein/2:todo.txt')).stdout).toBe('Call the bank\n');
+});
+
+test.each([
+  ['run', 'run'],
+  ['agents', 'agents'],
+  ['check', 'check'],
+  ['evidence', 'evidence'],
+  ['conversations', 'review'],
+  ['git', 'git'],
+  ['goals', 'goals'],
+])('%s.md opens with a command of the %s guide', (page, guide) => {
+  const opening = blockOf(blocksOf(`docs/reference/${page}.md`), { language: 'sh' });
+  const commands = blocksOf(`docs/guides/${guide}.md`).filter((block) => block.language === 'sh');
+  expect(commands.map((block) => block.text)).toContain(opening.text);
+});
+
+test.each(['agents', 'checks', 'review', 'sandbox', 'watch'])('the YAML of %s.md is a valid skein.yaml', (page) => {
+  const snippets = blocksOf(`docs/reference/${page}.md`).filter((block) => block.language === 'yaml');
+  expect(snippets).not.toHaveLength(0);
+  for (const { text } of snippets) expect(parseSkeinFile(text).problem, text).toBeUndefined();
 });
