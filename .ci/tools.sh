@@ -16,7 +16,7 @@ tools_for() {
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;
     memory) echo postgresql nats-server redis-server llama models ;;
-    mesh) echo postgresql nats-server iproute2 openssl curl chromium nginx python_tools ;;
+    mesh) echo postgresql nats-server iproute2 openssl curl chromium nginx workerd python_tools ;;
     surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go buildah debootstrap debian ;;
     *) return 1 ;;
   esac
@@ -142,6 +142,13 @@ install_schemas() {
   (cd "$logs" && npm pack --loglevel=error @octokit/openapi@24.0.0 &&
     tar -xzf octokit-openapi-24.0.0.tgz --strip-components=2 "package/generated/$file") &&
     mkdir -p "$tools-schemas" && mv "$logs/$file" "$tools-schemas/$file"
+}
+
+# The runtime of Cloudflare Workers, for function members. The program itself is in the package for this platform.
+install_workerd() {
+  [ ! -x "$tools/only/workerd" ] || return 0
+  npm install --prefix "$tools-workerd" --ignore-scripts --loglevel=error workerd@1.20261217.1 &&
+    mkdir -p "$tools/only" && ln -sf "$tools-workerd"/node_modules/@cloudflare/workerd-*/bin/workerd "$tools/only/workerd"
 }
 
 # For dependency installs in pnpm and yarn projects.

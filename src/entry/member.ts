@@ -1,10 +1,12 @@
-/** `skein/member`: join a fleet's mesh over WebSocket, from any runtime. It loads no module of Node and no dependency. */
+/** `skein/member`: join a fleet's mesh over WebSocket or as a function, from any runtime. It loads no module of Node and no dependency. */
 
 // # Remote members
 export { connectMember } from '../features/fleet/remote/connect.ts';
+export { functionMember } from '../features/fleet/remote/function-member.ts';
 export type {
   ConnectedMember,
   ConnectMemberOptions,
+  FunctionMemberOptions,
   MemberContract,
   MemberPayload,
   MemberResult,

@@ -109,6 +109,7 @@ export const SECTIONS: readonly Section[] = [
         '<PROVIDER>_API_KEY',
         'API key of a `model:` agent, such as `OPENAI_API_KEY`; `apiKeyEnv` in `skein.yaml` names another variable',
       ],
+      ['SKEIN_MESH_SECRET', 'Signs the requests to [function members](mesh-actions.md#function-members)', 'none'],
     ],
   },
   {

@@ -172,13 +172,18 @@ async function askFleetSocket(store: string, request: FleetRequest): Promise<Fle
   return answer.ok ? (answer as unknown as FleetAnswer) : answer.detail;
 }
 
-/** Runs at most `EXCHANGES_MAX` tasks at a time, in arrival order. */
-class Slots {
+/** Runs at most `limit` tasks at a time, in arrival order. */
+export class Slots {
+  readonly #limit: number;
   readonly #waiting: (() => void)[] = [];
   #used = 0;
 
+  constructor(limit: number = EXCHANGES_MAX) {
+    this.#limit = limit;
+  }
+
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#used < EXCHANGES_MAX) this.#used += 1;
+    if (this.#used < this.#limit) this.#used += 1;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       return await task();

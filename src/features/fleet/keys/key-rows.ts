@@ -30,6 +30,17 @@ export interface Enrolment {
   readonly actions: readonly string[];
   readonly offers: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
+  /** Only for a function member. It has no token or key, so the id of its registration stands for both. */
+  readonly endpoint?: FunctionEndpoint;
+}
+
+export interface FunctionEndpoint {
+  readonly url: string;
+  /** As in a `join` line. */
+  readonly results: readonly string[];
+  readonly idempotent: boolean;
+  /** Measured at the registration. */
+  readonly roundTripMs: number;
 }
 
 /** The row `key/<public key>`, which exists once the key may no longer be used. A revoked token has one under its id. */

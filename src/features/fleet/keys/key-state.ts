@@ -8,7 +8,7 @@ import type { RevokedKey } from '../mesh/types.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 import { type EnrolledGroup, enrolmentId, Enrolments, grantEnd, hashToken } from './enrolments.ts';
 import type { EndedKey, Enrolment, KeyRow, NameRow } from './key-rows.ts';
-import { isToken, isTokenId } from './token-ids.ts';
+import { isFunctionId, isToken, isTokenId } from './token-ids.ts';
 import type { VerifiedKey } from './verify.ts';
 
 const NAMES_PER_ENTRY = 100;
@@ -83,7 +83,10 @@ export class KeyState {
   /** The enrolment to which a client with this token and these public keys lays claim. It has yet to prove that it has the key. */
   findEnrolment(token: string, keys: readonly string[]): Enrolment | undefined {
     const tokenHash = hashToken(token);
-    const own = [...new Set(keys)].flatMap((key) => this.namesOf(key)).flatMap((name) => this.enrolmentOf(name) ?? []);
+    const own = [...new Set(keys)]
+      .filter((key) => !isFunctionId(key))
+      .flatMap((key) => this.namesOf(key))
+      .flatMap((name) => this.enrolmentOf(name) ?? []);
     return own.find((enrolment) => enrolment.tokenHash === tokenHash) ?? own.at(-1) ?? this.enrolments.ofToken(token);
   }
 
@@ -218,6 +221,21 @@ export class KeyChange {
         enrolment,
       );
     return refused;
+  }
+
+  /**
+   * Registers a function member under a new `id`, or updates its registration.
+   *
+   * @throws SkeinError with the code `conflict` if the name has a key.
+   */
+  registerFunction(name: string, id: string, declared: Required<Omit<Enrolment, 'grant' | 'tokenHash'>>): void {
+    const { key: before = '' } = this.state.names.get(name) ?? {};
+    const key = isFunctionId(before) && !this.state.ended.has(before) ? before : id;
+    const grant = { id: key, members: [name], leaseMs: 0, issuedAt: this.#now, expiresAt: Number.MAX_SAFE_INTEGER };
+    const enrolment = { ...declared, grant, tokenHash: key };
+    if (this.register({ key, earlier: [], isTemporary: false }, [name], Infinity, new Map(), enrolment).size > 0)
+      throw new SkeinError('conflict', `${name} was not registered, because it has a key: first run skein mesh revoke ${name}`);
+    this.#log('url-registered', key, [name], { url: declared.endpoint.url });
   }
 
   /**

@@ -96,6 +96,11 @@ export class KeyRegistry {
     return isRegistered ? new Map() : this.#request((change) => change.register(...args));
   }
 
+  async registerFunction(name: string, declared: Parameters<KeyChange['registerFunction']>[2]): Promise<void> {
+    await this.#request((change) => change.registerFunction(name, `function:${randomUUID()}`, declared));
+    await this.#notifyNodes();
+  }
+
   async revoke(targets: readonly string[]): Promise<RevokedKey[]> {
     const revoked = await this.#request((change) => change.revoke(targets));
     await this.#notifyNodes();

@@ -50,6 +50,8 @@ interface Call {
 export class SignedConnection implements KeyHolder {
   /** When the client's token was created. A local client needs none. */
   issuedAt: number = Infinity;
+  /** For the relay of a function member: the id under which it holds its name. */
+  registration: string | null = null;
   readonly #keys: SectorKeys;
   readonly #connection: SigningConnection;
   /** By salt. */
@@ -75,7 +77,7 @@ export class SignedConnection implements KeyHolder {
   mayHold(name: string): boolean {
     const { state } = this.#keys.registry;
     const allows = (key: string | null): boolean => state.refuseName(name, key, this.issuedAt) === null;
-    return allows(this.key) || (this.#next !== null && allows(this.#next));
+    return allows(this.key ?? this.registration) || (this.#next !== null && allows(this.#next));
   }
 
   evict(name: string): void {
@@ -126,7 +128,7 @@ export class SignedConnection implements KeyHolder {
     if (this.#verified !== null) return this.#register(this.#verified, names, unreserved, enrolment);
     const requireNoKey = (): readonly string[] => {
       for (const name of unreserved) {
-        const refusal = registry.state.refuseName(name, null, this.issuedAt);
+        const refusal = registry.state.refuseName(name, this.registration, this.issuedAt);
         if (refusal !== null) throw refusedName(refusal, name);
       }
       return names;

@@ -18,6 +18,11 @@ export function isTokenId(target: string): boolean {
   return target.startsWith(PREFIX);
 }
 
+/** Whether this is the id of a function member's registration, which the registry has in place of a key. */
+export function isFunctionId(key: string): boolean {
+  return key.startsWith('function:');
+}
+
 export function isToken(target: string): boolean {
   return /^skein_member\.[^.]+\.[\w-]{100}/.test(target);
 }

@@ -12,7 +12,7 @@ import { unlessAborted } from '../client/abort.ts';
 import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';
 import type { CascadeListing, PhaseFields } from './cascade.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
-import { aContractType } from './members/member-lines.ts';
+import { aContractType, aMemberName } from './members/member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 
@@ -114,6 +114,12 @@ export function meshFromTransport(
     async quarantine(members) {
       checkArgument('quarantine', 'members', members, someNames);
       return (await send({ op: 'mesh', do: 'quarantine', members })) as readonly string[];
+    },
+    publicKey: () => send({ op: 'mesh-2', do: 'public-key' }) as Promise<string>,
+    async register(name, url) {
+      checkArgument('register', 'name', name, aMemberName);
+      checkArgument('register', 'url', url, is.text);
+      await send({ op: 'mesh-2', do: 'register', name, url });
     },
     async revoke(targets) {
       checkArgument('revoke', 'targets', targets, someNames);

@@ -67,9 +67,9 @@ export class MemberGuard {
 
   /**
    * Returns the function that checks members for one operation. The halts are read once, now, and apply to every member that the
-   * function checks.
+   * function checks. Without a task, no policy applies.
    */
-  createVeto(task: MemberTask): Veto {
+  createVeto(task: MemberTask | null): Veto {
     const halts = this.#haltsInForce();
     if (typeof halts === 'string') return () => halts;
     const findHalt = (scopes: readonly string[]): string | undefined =>
@@ -81,6 +81,7 @@ export class MemberGuard {
       `agent/${this.#fleet}:${name}`,
       ...(this.#agentScopes.get(name) ?? []),
     ];
+    if (task === null) return (name) => findHalt(memberScopes(name)) ?? null;
     // If a handler started the operation, a halt of that handler's agent stops it too.
     const caller = operationCaller(task.id)?.agent;
     const callerHalt = caller === undefined ? undefined : findHalt(memberScopes(caller));

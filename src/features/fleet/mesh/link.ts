@@ -14,6 +14,8 @@ export interface MeshLink {
     onRestored(record: SectorRecord | null): void;
     onFrame(frame: Frame): void;
     onRootChanged(): void;
+    /** Says whether this node runs the root. It may repeat itself. */
+    setRoot(isRoot: boolean): void;
     /** Called when the current values may have changed. */
     refreshValues(): Promise<void>;
     /** For the root. `refreshEnrolled` reads what the other nodes have enrolled. */

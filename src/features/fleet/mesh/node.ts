@@ -9,7 +9,6 @@
  * which ends the quarantine.
  */
 import { randomUUID } from 'node:crypto';
-import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   canonicalJson,
@@ -38,7 +37,8 @@ import { Driver } from './driver.ts';
 import { Enrolment } from './members/enrolment.ts';
 import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
-import { MemberConnection } from './members/member-connection.ts';
+import { FunctionMembers } from './members/function-members.ts';
+import { MemberConnection, type MemberSocket, type Relayed } from './members/member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMembers, RESULTS_LABEL } from './members/member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
@@ -80,6 +80,7 @@ export class MeshNode implements Sector {
   readonly spending: MeshAccounts;
   readonly keys: SectorKeys;
   readonly enrolment: Enrolment;
+  readonly functions: FunctionMembers;
   readonly #values: CurrentValues;
   readonly #catchUp: CatchUp;
   readonly #options: MeshNodeOptions;
@@ -151,12 +152,13 @@ export class MeshNode implements Sector {
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
     });
+    this.functions = new FunctionMembers(this, link, this.#remoteMembers);
     registry.onChange((_names, keys) => {
       if (keys.some(isTokenId)) for (const connection of this.#connections) connection.endIfTokenRevoked();
     });
   }
 
-  /** Resolves once the acting agents of this node are members. */
+  /** Resolves once the acting agents of this node, and the functions that it calls, are members. */
   async start(): Promise<void> {
     const { definition, home, link } = this.#options;
     const onRestored = (record: protocol.SectorRecord | null): void => this.#driver.handle({ type: 'restore', record });
@@ -165,6 +167,7 @@ export class MeshNode implements Sector {
       onRestored,
       onFrame: (frame) => this.#driver.handle({ type: 'root-frame', frame }),
       onRootChanged: () => this.#driver.handle({ type: 'root-changed' }),
+      setRoot: (isRoot) => this.functions.setRoot(isRoot && this.#closedError === null),
       refreshValues: () => this.#refreshValues(),
       enrolled: (selection) => this.enrolment.select(selection),
       refreshEnrolled: () => this.keys.registry.refresh(),
@@ -176,7 +179,9 @@ export class MeshNode implements Sector {
       );
       if (acting !== undefined && isPlaced) this.#agentHosts.push(hostAgent(this, plan.name, acting, link?.node ?? null));
     }
+    if (link === undefined) this.functions.setRoot(true);
     await Promise.all(this.#agentHosts.map(({ joined }) => joined));
+    await this.functions.joined();
   }
 
   attach(attached: AttachedHost): HostLink {
@@ -194,14 +199,14 @@ export class MeshNode implements Sector {
    * Serves a process that has connected to the member socket. From then on, `guard` also acknowledges halts that name a joined
    * member.
    */
-  accept(socket: Socket): void {
+  accept(socket: MemberSocket, relayed?: Relayed): void {
     if (socket.destroyed) return;
     // A member without `AGENT_LABEL` is no instance of a fleet agent, so it has joined from another process.
     this.guard.acknowledgeFor(
       (name) => this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
       () => this.#remoteMembers.longestLeaseMs(),
     );
-    const connection = new MemberConnection(socket, this, this.#remoteMembers);
+    const connection = new MemberConnection(socket, this, this.#remoteMembers, relayed);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
   }
@@ -276,7 +281,9 @@ export class MeshNode implements Sector {
     const { state } = this.keys.registry;
     const withKey = (member: MeshMember): MeshMember => {
       const key = state.names.get(member.name)?.key;
-      return key === undefined || state.ended.has(key) ? member : { ...member, key };
+      if (key === undefined || state.ended.has(key)) return member;
+      const url = state.enrolmentOf(member.name)?.endpoint?.url;
+      return url === undefined ? { ...member, key } : { ...member, url };
     };
     return [...handling, ...others].map(withKey).toSorted(byName);
   }
@@ -373,6 +380,7 @@ export class MeshNode implements Sector {
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     this.#catchUp.stop();
+    this.functions.setRoot(false);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
     if (this.#coordinator.hasRootLink()) {
       // Tell the root that this node stops on purpose, so that its members do not count as lost.

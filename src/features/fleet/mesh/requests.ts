@@ -31,6 +31,8 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | { readonly do: 'cancel'; readonly id: string }
   // `action` asks only for what a cascade of that action needs. An earlier release ignores it.
   | { readonly do: 'members'; readonly action?: string; readonly outline?: MemberScope }
+  | { readonly do: 'public-key' }
+  | { readonly do: 'register'; readonly name: string; readonly url: string }
   | { readonly do: 'away'; readonly selection: EnrolledSelection }
   | { readonly do: 'clear'; readonly type: string }
   | { readonly do: 'status' }

@@ -69,17 +69,11 @@ export class MeshService implements HandlerMesh {
       accounts: () => this.#openAccounts(),
       createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
       health: async () => (await this.#ensureStarted()).status(false),
-      findAway: async (selection, listed) => {
-        // A fleet that has enrolled nobody need not start its mesh.
-        const registry = await this.#openRegistry();
-        if (this.#node === null) await registry.refresh();
-        if (this.#node === null && registry.state.names.size === 0) return [];
-        return (await this.#ensureStarted()).enrolment.findAway(selection, listed);
-      },
+      findAway: async (selection, listed) => (await this.#startIfEnrolled())?.enrolment.findAway(selection, listed) ?? [],
       joined: {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
-        list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
+        list: async (...args) => (await this.#startIfEnrolled())?.answerers.list(...args) ?? [],
         declares: async (...args) => (await this.#ensureStarted()).answerers.declares(...args),
         call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
       },
@@ -135,6 +129,8 @@ export class MeshService implements HandlerMesh {
       return incoming.outline === undefined
         ? node.members(incoming.action)
         : node.outline(incoming.action!, incoming.outline.labels);
+    if (incoming.do === 'public-key') return node.functions.caller.publicKey();
+    if (incoming.do === 'register') return node.functions.register(incoming.name, incoming.url).then(() => accounts.written());
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
     if (incoming.do === 'clear') return node.clear(incoming.type);
     if (incoming.do === 'status') return node.status();
@@ -280,6 +276,14 @@ export class MeshService implements HandlerMesh {
   #validatePayload(type: string, payload: Json): Json {
     const contract = this.#options.definition.agents.flatMap(({ plan }) => plan.actions ?? []).find((one) => one.type === type);
     return contract === undefined || contract.check(payload) ? payload : acceptPayload(payload, type, contract);
+  }
+
+  /** A fleet that has enrolled nobody need not start its mesh for a gather. */
+  async #startIfEnrolled(): Promise<MeshNode | null> {
+    if (this.#node !== null || this.#closing !== null) return this.#node;
+    const registry = await this.#openRegistry();
+    await registry.refresh().catch(() => {}); // in an outage, the last reading has to do
+    return registry.state.names.size === 0 ? this.#node : this.#ensureStarted();
   }
 
   async #ensureStarted(): Promise<MeshNode> {

@@ -58,6 +58,20 @@ export interface FleetMesh extends MeshTextMethods {
    */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
   /**
+   * The `fleetKey` with which function members verify requests, in base 64.
+   *
+   * @throws InvalidOptionError if the fleet was started without `SKEIN_MESH_SECRET`.
+   */
+  publicKey(): Promise<string>;
+  /**
+   * Makes the `functionMember` at `url` a member until `revoke` removes it. The fleet calls it once, to learn its contracts and
+   * labels, so register it again when those change.
+   *
+   * @throws InvalidOptionError if the URL is invalid, or no such member answers there.
+   * @throws SkeinError with the code `conflict` if the name is taken, or `denied` during a halt.
+   */
+  register(name: string, url: string): Promise<void>;
+  /**
    * Revokes the keys of these members or external agents, or these public keys, for good. Every member of such a key is
    * disconnected, and needs a new key and a new token. A target may also be a member token or its `id`: the connections of that
    * token end, and their members need only a new token.
@@ -71,7 +85,7 @@ export interface FleetMesh extends MeshTextMethods {
 
 /** A key or token that `FleetMesh.revoke` has revoked, now or earlier. */
 export interface RevokedKey {
-  /** The public key, in base 64, or the id of the token. */
+  /** The public key, in base 64, or the id of the token or of a function member's registration. */
   readonly key: string;
   /** The names that it was registered for. A token has none. */
   readonly members: readonly string[];
@@ -94,6 +108,8 @@ export interface MeshMember {
   readonly state: 'up' | 'quarantined';
   /** The public key that it signs with, in base 64. Absent if it has none. */
   readonly key?: string;
+  /** Only for a function member: where it is called. */
+  readonly url?: string;
   /** Why it is quarantined. */
   readonly reason?: string;
   /**

@@ -3,7 +3,7 @@
  * folder use only web-standard APIs.
  */
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kernel/errors.ts';
-import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
+import { checkOptions, is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
 import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
 import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/members/join-options.ts';
@@ -30,7 +30,7 @@ const PERMANENT: ReadonlySet<string> = new Set([
   'key-revoked',
 ]);
 
-const aContract = is.rule('a contract, or its type such as app.intent.switch.v1', (value) => {
+export const aContract: OptionRule = is.rule('a contract, or its type such as app.intent.switch.v1', (value) => {
   const type = typeof value === 'string' ? value : (value as { readonly type?: unknown } | null)?.type;
   return typeof type === 'string' && /^[^.]+\.[^.]+\.[^.]+\.v\d+$/.test(type);
 });

@@ -25,9 +25,9 @@ export class MemberContext implements AnswerContext {
   readonly type: string;
   readonly idempotencyKey: string;
   readonly spend: Operation['spend'];
-  readonly #controller: AbortController;
+  readonly #controller: Pick<AbortController, 'signal'>;
 
-  constructor(member: string, { type, id, spend }: Operation, controller: AbortController) {
+  constructor(member: string, { type, id, spend }: Operation, controller: Pick<AbortController, 'signal'>) {
     this.member = member;
     this.type = type;
     this.idempotencyKey = operationKey(id);
@@ -45,7 +45,7 @@ export class ActContext extends MemberContext implements ActionContext {
   readonly conflict: ActionContext['conflict'] = throwConflict;
   readonly #localTime: ActOperation['localTime'];
 
-  constructor(member: string, operation: ActOperation, controller: AbortController) {
+  constructor(member: string, operation: ActOperation, controller: Pick<AbortController, 'signal'>) {
     super(member, operation, controller);
     this.#localTime = operation.localTime;
   }

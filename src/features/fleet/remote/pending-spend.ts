@@ -29,17 +29,11 @@ export class PendingSpend {
   #send: ((line: SpendLine) => void) | null = null;
 
   add(id: string, ticket: string, report: SpendReport): void {
-    checkOptions('spend', report, RULES);
-    const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
     const batch = this.#unsent.get(id) ?? {
       ...Promise.withResolvers<void>(),
       line: { type: 'spend' as const, id, key: randomKey(), ticket, tokens: 0, usd: 0 },
     };
-    const { line } = batch;
-    if (Math.max(line.tokens + tokens, line.usd + usd) > AMOUNT_MAX)
-      throw new InvalidDataError(`spend: the total exceeds ${AMOUNT_MAX}`);
-    line.tokens += tokens;
-    line.usd += usd;
+    addSpend(batch.line, report);
     if (!this.#unsent.has(id)) queueMicrotask(() => this.flush());
     this.#unsent.set(id, batch);
   }
@@ -73,6 +67,16 @@ export class PendingSpend {
     const batches = [...this.#unsent.values(), ...this.#sent.values()].filter(({ line }) => id === undefined || line.id === id);
     return batches.length === 0 ? null : Promise.all(batches.map(({ promise }) => promise));
   }
+}
+
+/** Validates a report, and adds it to `total`. */
+export function addSpend(total: { tokens: number; usd: number }, report: SpendReport): void {
+  checkOptions('spend', report, RULES);
+  const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
+  if (Math.max(total.tokens + tokens, total.usd + usd) > AMOUNT_MAX)
+    throw new InvalidDataError(`spend: the total exceeds ${AMOUNT_MAX}`);
+  total.tokens += tokens;
+  total.usd += usd;
 }
 
 /** `crypto.randomUUID` exists only in a browser's secure contexts. */

@@ -6,7 +6,7 @@ import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { LineSigner } from '../keys/line-signer.ts';
 import type { ClientLine, NodeLine } from '../mesh/members/member-lines.ts';
 import { LeaseClock } from './lease.ts';
-import { contractType, type MemberState, Work } from './work.ts';
+import { declaration, type MemberState, Work } from './work.ts';
 
 const ADMISSION_MS = 10_000;
 const SAMPLES_BEFORE_JOIN = 4;
@@ -133,17 +133,9 @@ export class NodeConnection {
 
   #joinWhenReady(): void {
     if (--this.#stepsBeforeJoin > 0) return;
-    const { members, actions = [], offers = [], labels = {}, idempotent = false } = this.#state.options;
+    const { options } = this.#state;
     this.#state.spending.connect((line) => this.#send(line));
-    this.#send({
-      type: 'join',
-      members,
-      actions: actions.map(contractType),
-      offers: offers.map(contractType),
-      results: offers.flatMap((one) => (one as { readonly resultHash?: string }).resultHash ?? []),
-      labels,
-      idempotent,
-    });
+    this.#send({ type: 'join', members: options.members, ...declaration(options) });
   }
 
   #ping(): void {

@@ -63,3 +63,17 @@ export interface ConnectMemberOptions<
   /** Called when the connection is lost, a new one is refused, or `abort` throws. Default: `console.warn`. */
   readonly onError?: (error: Error) => void;
 }
+
+/** The options of `functionMember`. */
+export interface FunctionMemberOptions<
+  A extends readonly MemberContract[] = readonly MemberContract[],
+  F extends readonly MemberContract[] = readonly MemberContract[],
+  P = unknown,
+> extends Pick<ConnectMemberOptions<A, F, P>, 'labels' | 'actions' | 'prepare' | 'abort' | 'offers' | 'answer' | 'idempotent'> {
+  /** The name under which it is registered. */
+  readonly name: string;
+  /** The key that `skein mesh public-key` prints, which is no secret. List two while you replace the fleet's secret. */
+  readonly fleetKey: string | readonly string[];
+  /** Makes the action take effect at the target time. It must ignore a repeated `ctx.idempotencyKey`. */
+  commit?(payload: MemberPayload<A[number]>, prepared: P, ctx: ActionContext): unknown;
+}

@@ -5,7 +5,7 @@ import { CancelledError, errorMessage, PayloadTooLargeError } from '../../../cor
 import type { ActionContext } from '../../flow/definition/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
-import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/members/member-lines.ts';
+import type { AskLine, ClientLine, JoinLine, NodeLine, ReportLine } from '../mesh/members/member-lines.ts';
 import { type CommitLog, type Execution, repeatMessage } from './commit-log.ts';
 import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
 import type { LeaseClock } from './lease.ts';
@@ -300,15 +300,22 @@ export function contractType(contract: MemberContract): string {
   return typeof contract === 'string' ? contract : contract.type;
 }
 
+/** What a `join` line says about its members. */
+export function declaration(options: Omit<ConnectMemberOptions, 'url' | 'members'>): Omit<JoinLine, 'type' | 'members'> {
+  const { actions = [], offers = [], labels = {}, idempotent = false } = options;
+  const results = offers.flatMap((offer) => (offer as { readonly resultHash?: string }).resultHash ?? []);
+  return { actions: actions.map(contractType), offers: offers.map(contractType), results, labels, idempotent };
+}
+
 /** Validates the payload on first use. It is frozen, because the members share it. */
-function lazyPayload(contracts: readonly MemberContract[] | undefined, type: string, data: unknown): () => unknown {
+export function lazyPayload(contracts: readonly MemberContract[] | undefined, type: string, data: unknown): () => unknown {
   const contract = contracts?.find((one) => contractType(one) === type);
   let payload: unknown;
   return () => (payload ??= deepFreeze(typeof contract !== 'object' || contract.check(data) ? data : contract.parse(data, type)));
 }
 
 /** Measures the exact size, because a message that is too large would close the connection of all members. */
-function acceptAnswer(answer: unknown, what: string): Json {
+export function acceptAnswer(answer: unknown, what: string): Json {
   const value = copyJson(answer, what);
   const text = JSON.stringify(value);
   if (3 * text.length > PAYLOAD_BYTES_MAX && new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX)

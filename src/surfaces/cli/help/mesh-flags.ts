@@ -183,6 +183,8 @@ const TOKEN: Flags = {
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
   ['clear', Object.keys(FLEET)],
+  ['register', Object.keys(FLEET)],
+  ['public-key', Object.keys(FLEET)],
   ['revoke', Object.keys(FLEET)],
   ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],

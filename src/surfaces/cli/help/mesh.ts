@@ -30,7 +30,7 @@ const WHICH_MESH =
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | members | token | act | clear | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+      '[status | members | token | register | public-key | act | clear | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
     summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
@@ -42,6 +42,8 @@ export const MESH: Commands = {
       ['status [target]', 'Show health and open conflicts, or the members of a fleet (default)'],
       ['members', "List a fleet's members, with the mesh's mode, breakers and conflicts"],
       ['token <name>...', 'Create a token with which remote members of these names join; `sensor-*` is a prefix'],
+      ['register <name> <url>', 'Make a serverless function a member, until `revoke` removes it'],
+      ['public-key', "Print the key with which such a function verifies the fleet's requests"],
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
       ['clear <contract>', 'Delete the current values that `act --keep` has stored'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],

@@ -4,7 +4,7 @@
  * and sector of members also has a circuit breaker, which healing resets.
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
-import { isTokenId } from '../../../features/fleet/keys/token-ids.ts';
+import { isFunctionId, isTokenId } from '../../../features/fleet/keys/token-ids.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
@@ -111,10 +111,13 @@ export function revokeKeys(targets: readonly string[], flags: Parsed, surface: S
     emit(surface, json, { schema: 'skein.mesh-revoked.v1', fleet: connection.fleet.name, revoked }, () => [
       ...revoked.map(({ key, members }) => {
         if (isTokenId(key)) return `revoked ${key}`;
+        if (isFunctionId(key)) return `revoked the registration of ${members[0] ?? key}`;
         const names = members.length > ROWS_MAX ? `${members.length} members; --json lists them` : members.join(', ');
         return clean(`revoked ${key}, the key of ${names || 'no member'}`);
       }),
-      `to come back, a member needs ${revoked.every(({ key }) => isTokenId(key)) ? '' : 'a new key and '}a new token`,
+      revoked.every(({ key }) => isFunctionId(key))
+        ? 'to bring it back: skein mesh register NAME URL'
+        : `to come back, a member needs ${revoked.every(({ key }) => isTokenId(key)) ? '' : 'a new key and '}a new token`,
     ]);
     return 0;
   });

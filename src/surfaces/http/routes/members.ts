@@ -115,6 +115,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           clockOffsetMs: Measure,
           clockBoundMs: Measure,
           roundTripMs: Ms,
+          url: Type.Optional(Type.String({ description: 'Where a function member is called' })),
         },
         { title: 'Member' },
       ),
@@ -228,6 +229,20 @@ export const MEMBER_ROUTES: readonly Route[] = [
     handle: async ({ context, params, body }) => ({
       members: await createMeshClient(await context.fleet(params.fleet)).heal(body.members),
     }),
+  }),
+  route({
+    id: 'registerFunction',
+    method: 'POST',
+    path: '/fleets/:fleet/mesh/register',
+    summary: 'Make the serverless function at a URL a member',
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object({ name: Type.String(), url: Type.String() }, closed),
+    response: Changed,
+    handle: async ({ context, params, body }) => {
+      await createMeshClient(await context.fleet(params.fleet)).register(body.name, body.url);
+      return { members: [body.name] };
+    },
   }),
   route({
     id: 'revokeKeys',

@@ -3,6 +3,8 @@ import { cpSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { agent, Ask, Broadcast, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
+import { hostId } from '../../../../src/platform/host-address.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, joined, outcomes, PATIENT, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
@@ -175,6 +177,46 @@ test('a halt and an exhausted budget hold the current value back', async () => {
   const late = await boot('late');
   await soon(() => expect(warnings).toContainEqual(expect.stringMatching(/waiting for the current value.*budget/)));
   expect(late.versions).toEqual([]);
+}, 120_000);
+
+test('a policy can deny a returning member the current value, and the ledger has each delivery', async () => {
+  const first = await start();
+  const { home } = first;
+  const key = join(newHome(), 'kiosk.key');
+  await (await first.boot('kiosk', { key })).stop();
+  await first.mesh.act(Switch, { version: 1 }, { ...KEEP, idempotencyKey: 'v1' });
+  await first.app.close();
+  const deliveries = () =>
+    readLedger(join(home, 'hosts', hostId('actions', 'edge'), 'store.db'), 100)
+      .lines.map(({ body }) => body)
+      .filter((body) => body?.operation?.startsWith('v1/current/'));
+  const delivery = [
+    { part: 'begin', action: Switch.type },
+    { part: 'decision', decision: 'commit' },
+    { part: 'result', counts: { invited: 1, committed: 1 } },
+  ];
+
+  const policy = 'forbid (principal, action, resource) unless { resource == Resource::"agent:edge/gateway" };';
+  const strict = await start({ home, policy });
+  const prepare = vi.fn();
+  const denied = await strict.boot('kiosk', { key, prepare });
+  // A newer action waits for any delivery that is due.
+  const { members } = await strict.mesh.act(Switch, { version: 2 }, { ...SAFE, members: ['kiosk'] });
+  expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining('a policy forbids it') }]);
+  await soon(() => expect(deliveries().slice(-3)).toMatchObject(delivery));
+  expect([strict.own, prepare.mock.calls]).toEqual([[1], []]);
+  await denied.stop();
+  await strict.app.close();
+
+  const committed = () => deliveries().filter(({ counts }) => counts?.committed > 0);
+  const { boot } = await start({ home });
+  await soon(() => expect(committed()).toHaveLength(2)); // the gateway's, after each restart
+  const commit = vi.fn();
+  await boot('kiosk', { key, commit });
+  await soon(() => expect(committed()).toHaveLength(3));
+  const [[payload, , { idempotencyKey }]] = commit.mock.calls;
+  expect(payload).toEqual({ version: 1 });
+  expect(deliveries().filter(({ operation }) => operation === idempotencyKey)).toMatchObject(delivery);
 }, 120_000);
 
 test("contradictory options and an end user's value are refused", async () => {

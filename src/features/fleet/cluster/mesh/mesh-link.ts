@@ -168,6 +168,7 @@ export class ClusterMeshLink implements MeshLink {
     const isCandidate = node.hasLease && rootCandidates(this.#sectors()).some(({ session }) => session === node.session);
     let lease = await tables.root();
     if (!isCandidate || lease?.term !== this.#root?.term) this.#root?.stop();
+    handlers.setRoot(this.#root?.isRunning === true);
     if (this.#root?.isRunning !== true && (lease === null || lease.session === node.session)) {
       const wasOwn = lease !== null;
       if (isCandidate) await this.#claim(tables);
@@ -208,6 +209,7 @@ export class ClusterMeshLink implements MeshLink {
       },
     }));
     root.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
+    this.#started!.handlers.setRoot(true);
     for (const id of unfinished) root.handle({ type: 'recover', id });
     this.#node.report('info', `this node is now the root of the mesh (term ${term})`);
   }

@@ -33,6 +33,9 @@ interface ActionProgress {
   readonly vetoes: Map<string, string>;
 }
 
+/** A client on another machine: its `RemoteSession`, or the relay of a function member. */
+export type RemotePeer = Pick<RemoteSession, 'reportPathTo'> & Partial<Pick<RemoteSession, 'canReachBy' | 'ticket' | 'release'>>;
+
 export class LineHost {
   readonly #sector: Sector;
   readonly #id: string;
@@ -41,7 +44,7 @@ export class LineHost {
   readonly #link: HostLink;
   readonly #watch: VetoWatch;
   /** Set if the client is on another machine. */
-  readonly #remote: RemoteSession | null;
+  readonly #remote: RemotePeer | null;
   readonly #signing: SignedConnection;
   readonly #names = new Set<string>();
   readonly #runs = new Map<string, ActionProgress>();
@@ -51,7 +54,7 @@ export class LineHost {
     id: string,
     send: (line: NodeLine) => void,
     dropped: AttachedHost['dropped'],
-    remote: RemoteSession | null,
+    remote: RemotePeer | null,
     signing: SignedConnection,
   ) {
     this.#signing = signing;
@@ -153,7 +156,7 @@ export class LineHost {
       // The outcome is settled, so the operation does not wait for a remote member's confirmation.
       if (this.#remote !== null) for (const name of members) told.delete(name);
       for (const name of effect.names) if (!told.has(name)) this.#driver.handle({ type: 'aborted', run, name });
-    } else if (effect.type === 'commit' && this.#remote?.canReachBy(effect.at) === false) {
+    } else if (effect.type === 'commit' && this.#remote?.canReachBy?.(effect.at) === false) {
       const reason = 'the decision could not reach it before the target time';
       for (const name of effect.names) this.#driver.handle({ type: 'refused', run, name, reason, missed: true });
     } else if (effect.type === 'commit') {
@@ -168,7 +171,7 @@ export class LineHost {
       for (const name of members) told.set(name, 'prepare');
       const at = effect.at === null ? null : effect.at + skew;
       const line = { type: 'prepare', run, id, contract, payload, members, at } as const;
-      if (members.length > 0) this.#send({ ...line, ticket: this.#remote?.ticket(id), ...this.#signing.signPrepare(line) });
+      if (members.length > 0) this.#send({ ...line, ticket: this.#remote?.ticket?.(id), ...this.#signing.signPrepare(line) });
     }
   }
 
@@ -178,7 +181,7 @@ export class LineHost {
   }
 
   #reject(members: readonly string[]): void {
-    this.#remote?.release(members.filter((name) => !this.#names.has(name)));
+    this.#remote?.release?.(members.filter((name) => !this.#names.has(name)));
     this.#send({ type: 'error', code: 'name-taken', message: nameTakenMessage(members), members });
   }
 

@@ -9,7 +9,7 @@
  * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { InvalidDataError, type Json, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../../mesh/core/index.ts';
 import type { Enrolment } from '../../keys/key-rows.ts';
@@ -18,7 +18,7 @@ import { SignatureError } from '../../keys/verify.ts';
 import { truncateReason } from '../action-runner.ts';
 import type { AnsweredCall, CallOptions } from '../gather/answerers.ts';
 import type { MemberTask } from '../guard.ts';
-import { LineHost } from './line-host.ts';
+import { LineHost, type RemotePeer } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
 import { type AskLine, type ClientLine, type NodeLine, parseClientLine, reservedAmong, type SpendLine } from './member-lines.ts';
 import { MembershipQueue } from './membership-queue.ts';
@@ -43,13 +43,21 @@ interface OpenCall {
   reject(error: Error): void;
 }
 
+export type MemberSocket = Duplex & { destroySoon(): void };
+
+/** The client is this node's relay for the function member that is registered as `key`. */
+export interface Relayed {
+  readonly key: string;
+  readonly peer: RemotePeer;
+}
+
 export class MemberConnection {
   /**
    * Identifies this connection. A member that answers gathers has this id in one of its labels, so that its calls are routed
    * here.
    */
   id: string = randomUUID();
-  readonly #socket: Socket;
+  readonly #socket: MemberSocket;
   readonly #sector: Sector;
   /** At most one of `#lines` and `#frames` is set: `#lines` for a plain client, and `#frames` for a `joinMesh` client. */
   #lines: LineHost | null = null;
@@ -59,6 +67,8 @@ export class MemberConnection {
   #batch: AskLine | null = null;
   readonly #remoteMembers: RemoteMembers;
   #remote: RemoteSession | null = null;
+  /** `#remote`, or the relay of a function member. */
+  #peer: RemotePeer | null;
   /** For a remote client: cancels the open calls that a halt or a policy forbids. */
   #callWatch: VetoWatch | null = null;
   readonly #signing: SignedConnection;
@@ -66,7 +76,8 @@ export class MemberConnection {
   #isFirstLine = true;
   #isClosed = false;
 
-  constructor(socket: Socket, sector: Sector, remoteMembers: RemoteMembers) {
+  constructor(socket: MemberSocket, sector: Sector, remoteMembers: RemoteMembers, relayed?: Relayed) {
+    this.#peer = relayed?.peer ?? null;
     this.#remoteMembers = remoteMembers;
     this.#socket = socket;
     this.#sector = sector;
@@ -80,6 +91,7 @@ export class MemberConnection {
       },
       commit: (run, member, at) => this.#lines?.report({ type: 'committed', run, member, at }),
     });
+    this.#signing.registration = relayed?.key ?? null;
     socket.once('close', () => this.#handleClose());
     readLines(socket, (text) => {
       if (this.#isClosed) return;
@@ -139,7 +151,7 @@ export class MemberConnection {
   }
 
   #watchCalls({ id, contract: type, payload, calls }: AskLine): void {
-    if (this.#remote === null || this.#isClosed) return;
+    if (this.#peer === null || this.#isClosed) return;
     const { guard, clock } = this.#sector;
     this.#callWatch ??= new VetoWatch(guard, clock, (gather, names, reason) => this.failCalls(gather, reason, new Set(names)));
     const names = calls.map(({ member }) => member);
@@ -194,6 +206,7 @@ export class MemberConnection {
       admitNames: (names, join, enrolment) => this.#admitNames(names, join, enrolment),
       end: (code, message) => this.#end(code, message),
     });
+    this.#peer = this.#remote;
   }
 
   #apply(line: ClientLine): void | Promise<void> {
@@ -212,7 +225,7 @@ export class MemberConnection {
       this.id,
       (sent) => this.#send(sent),
       (reason) => this.#end('invalid-line', reason),
-      this.#remote,
+      this.#peer,
       this.#signing,
     );
     if (line.type === 'join') this.#lines.join(line);
@@ -226,7 +239,7 @@ export class MemberConnection {
     this.#calls.delete(call);
     waiting?.answered?.push({ name: waiting.member, isFault: error !== undefined });
     if (error === undefined) waiting?.resolve(value);
-    else waiting?.reject(new Error(this.#remote === null ? error : truncateReason(error)));
+    else waiting?.reject(new Error(this.#peer === null ? error : truncateReason(error)));
   }
 
   /** Answers the `hello` of a `joinMesh` client, and from then on forwards frames and vetoes to it. */

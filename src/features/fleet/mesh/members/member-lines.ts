@@ -18,6 +18,8 @@ import type { PresentedKey, RequestFields, SignedStatement } from '../../keys/st
 
 /** The version of the protocol between `joinMesh` and a fleet. */
 export const FRAMES_VERSION = 1;
+/** The limit on the contracts and labels of a member on another machine. */
+export const DECLARATION_CHARS_MAX = 4_096;
 
 type Names = readonly string[];
 
@@ -122,10 +124,11 @@ export type NodeLine =
   | { readonly type: 'welcome'; readonly labels: Readonly<Record<string, string>>; readonly reserved: Names }
   | { readonly type: 'frame'; readonly frame: Frame };
 
-export const someMemberNames: OptionRule = is.listOf(
-  is.matching(/^[A-Za-z0-9][\w.-]{0,127}$/, 'at most 128 letters, digits, ".", "_" and "-", starting with a letter or digit'),
-  1,
+export const aMemberName: OptionRule = is.matching(
+  /^[A-Za-z0-9][\w.-]{0,127}$/,
+  'at most 128 letters, digits, ".", "_" and "-", starting with a letter or digit',
 );
+export const someMemberNames: OptionRule = is.listOf(aMemberName, 1);
 export const aContractType: OptionRule = is.matching(
   /^[a-z][a-z0-9-]*\.[a-z]+\.[a-z][a-z0-9-]*\.v\d{1,9}$/,
   'the type of a contract, such as app.intent.switch.v1',

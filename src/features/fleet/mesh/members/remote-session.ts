@@ -9,14 +9,20 @@ import { grantEnd } from '../../keys/enrolments.ts';
 import type { Enrolment } from '../../keys/key-rows.ts';
 import type { MemberGrant } from '../../users/token-types.ts';
 import { Alarm } from '../alarm.ts';
-import type { ClientLine, JoinLine, NodeLine, PingLine, SpendLine } from './member-lines.ts';
+import {
+  type ClientLine,
+  DECLARATION_CHARS_MAX,
+  type JoinLine,
+  type NodeLine,
+  type PingLine,
+  type SpendLine,
+} from './member-lines.ts';
 import { Admission, type Credentials, type JoinRefusal } from './remote-admission.ts';
 import type { NameHolder, RemoteMembers } from './remote-members.ts';
 import type { Sector } from '../sector.ts';
 
 /** The limit for a node, and for all that one connection joins during its life. */
 const MEMBERS_MAX = 100_000;
-const DECLARATION_CHARS_MAX = 4_096;
 const OPEN_SPENDS_MAX = 1_024;
 /** For how many leases a connection may be without members. */
 const IDLE_LEASES_MAX = 10;

@@ -59,6 +59,8 @@ const ACTIONS = [
   'clear',
   'gather',
   'revoke',
+  'register',
+  'public-key',
 ];
 const SHUTDOWN_POLL_MS = 100;
 const SHUTDOWN_POLLS_MAX = 600; // one minute, because a mesh that is still starting completes its start before it stops
@@ -79,6 +81,12 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'clear':
       if (words.length !== 1) throw failure('usage', 'clear needs one contract', 'skein mesh members');
       return (await import('../members.ts')).clearValues(first!, flags, surface);
+    case 'register':
+      if (words.length !== 2) throw failure('usage', 'register needs a name and a URL', 'skein mesh --help');
+      return (await import('../function-members.ts')).registerFunction(first!, words[1]!, flags, surface);
+    case 'public-key':
+      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh public-key');
+      return (await import('../function-members.ts')).printPublicKey(flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);
     case 'act':

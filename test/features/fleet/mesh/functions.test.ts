@@ -1,0 +1,108 @@
+// Function members in an embedded fleet.
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { fleet } from '../../../../src/entry/fleet.ts';
+import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
+import { startApi } from '../../../surfaces/http/fixture.ts';
+import { newHome } from '../running-fleets.ts';
+import { serveFunction, useSecret } from './functions.ts';
+import { command, idle, joined, outcomes, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
+
+const soon = (check) => vi.waitFor(check, PATIENT);
+
+async function open(home, more = {}) {
+  const app = await fleet({ name: 'edge', agents: [idle], ...more }).open({ home, onEvent() {} });
+  onTestFinished(() => app.close());
+  return app;
+}
+
+async function start(options = {}, more = {}) {
+  useSecret();
+  const app = await open(newHome(), more);
+  const cdn = await serveFunction(await app.mesh.publicKey(), options);
+  await app.mesh.register('cdn', cdn.url);
+  return {
+    app,
+    mesh: app.mesh,
+    home: app.home,
+    cdn,
+    act: (terms = {}) => app.mesh.act(Switch, { version: 1 }, { ...SAFE, ...terms }),
+  };
+}
+
+test('a registration outlasts a restart, can be updated and revoked, and is in the ledger', async () => {
+  const { app, home, cdn, act } = await start();
+  expect(outcomes(await act())).toEqual({ cdn: 'committed' });
+  expect(cdn.calls).toEqual(['commit cdn routes-1']);
+  await app.close();
+  const { mesh } = await open(home);
+  expect((await mesh.gather(Vote, {})).answers).toMatchObject([{ member: 'cdn', value: 'yes' }]);
+  expect(cdn.types).toEqual(['describe', 'prepare', 'commit', 'ask']);
+
+  const api = await startApi({ home });
+  onTestFinished(() => api.close());
+  const { url } = await serveFunction(cdn.options.fleetKey, { labels: { zone: 'eu' } });
+  expect((await api.post('/fleets/edge/mesh/register', { name: 'cdn', url }, { as: 'viewer' })).status).toBe(403);
+  expect((await api.post('/fleets/edge/mesh/register', { name: 'cdn', url })).body).toEqual({ members: ['cdn'] });
+  expect((await api.get('/fleets/edge/members')).body.items[0]).toMatchObject({ name: 'cdn', url, labels: { zone: 'eu' } });
+  await mesh.revoke(['cdn']);
+  await expect(mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'no-members' });
+  const { lines } = readLedger(join(partitionDirectory(home, 'edge', 0), 'store.db'), 100);
+  const events = lines.flatMap(({ body }) => (body?.member_key ? (body.url ?? body.event) : []));
+  expect(events).toEqual(['registered', cdn.url, url, 'revoked']);
+  expect((await command(home, 'mesh', 'register', 'cdn', url)).code).toBe(0);
+  expect((await mesh.gather(Vote, {})).reached).toBe(true);
+}, 120_000);
+
+test('a registration needs the secret, a free name and a member that answers', async () => {
+  await expect((await open(newHome())).mesh.publicKey()).rejects.toThrow('SKEIN_MESH_SECRET');
+  const { app, mesh, cdn } = await start();
+  await joined(app, { members: ['cache'] });
+  for (const name of ['idle', 'cache']) await expect(mesh.register(name, cdn.url)).rejects.toMatchObject({ code: 'conflict' });
+  await expect(joined(app, { members: ['cdn'] })).rejects.toMatchObject({ code: 'name-taken' });
+  await expect(mesh.register('other', cdn.url)).rejects.toThrow('for another member');
+  await expect(mesh.register('cdn', `${cdn.url}?code=1`)).rejects.toThrow('no login or query');
+  await expect(mesh.register('a b', cdn.url)).rejects.toMatchObject({ code: 'invalid-option' });
+}, 120_000);
+
+test('the target time allows for a slow path, and a lost reply is never a success', async () => {
+  const { mesh, cdn, act } = await start();
+  cdn.intercept = (handle) => sleep(2_500).then(handle);
+  await mesh.gather(Vote, {}); // every call measures the path
+  expect(outcomes(await act())).toEqual({ cdn: 'committed' });
+  cdn.intercept = (handle, type) => (type === 'commit' ? null : handle());
+  expect(outcomes(await act({ timeoutMs: 7_000 }))).toEqual({ cdn: 'unknown' });
+  cdn.intercept = () => null;
+  expect(await act()).toMatchObject({ decision: 'abort', counts: { failed: 1 } });
+  expect(await mesh.gather(Vote, {})).toMatchObject({ reached: false, failures: [{ member: 'cdn' }] });
+}, 120_000);
+
+test('a halt withholds the commit, releases what was prepared, and stops further calls', async () => {
+  const { mesh, home, cdn, act } = await start();
+  const acting = act({ at: Date.now() + 20_000 });
+  await soon(() => expect(cdn.types).toContain('prepare'));
+  expect((await command(home, 'halt', 'agent:edge/cdn')).code).toBe(0);
+  expect(outcomes(await acting)).toEqual({ cdn: 'aborted' });
+  await soon(() => expect(cdn.calls).toEqual(['abort cdn routes-1']));
+  expect(outcomes(await act())).toEqual({ cdn: 'aborted' });
+  expect((await mesh.gather(Vote, {})).reached).toBe(false);
+  await expect(mesh.register('cdn', cdn.url)).rejects.toMatchObject({ code: 'denied' });
+  expect(cdn.types).toEqual(['describe', 'prepare', 'abort']);
+}, 120_000);
+
+test('at most 64 calls are open, and those that are no longer needed still count towards the budget', async () => {
+  const gate = Promise.withResolvers<string>();
+  const answer = (_, { spend }) => gate.promise.finally(() => spend({ usd: 1 }));
+  const { app, mesh, cdn, act } = await start({ answer }, { budget: { usd: 64 } });
+  const stop = new AbortController();
+  const gathers = Promise.allSettled(Array.from({ length: 70 }, () => mesh.gather(Vote, {}, { signal: stop.signal })));
+  await soon(() => expect(cdn.types.length).toBeGreaterThan(64));
+  stop.abort();
+  await gathers;
+  gate.resolve('yes');
+  await soon(async () => expect((await app.status()).budget.exhausted).toBe(true));
+  await expect(act()).rejects.toMatchObject({ code: 'over-budget' });
+  expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64);
+}, 120_000);

@@ -1,0 +1,33 @@
+// Serves a function member on loopback. Each request gets a new handler, so nothing can be kept between them.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { onTestFinished, vi } from 'vitest';
+import { functionMember } from '../../../../src/entry/member.ts';
+import { recorder, Switch, Vote } from './meshes.ts';
+
+export const SECRET = 'a secret of the test, long enough to be accepted';
+
+export function useSecret() {
+  vi.stubEnv('SKEIN_MESH_SECRET', SECRET);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
+
+export async function serveFunction(fleetKey, more = {}) {
+  const { calls, handlers } = recorder();
+  const options = { name: 'cdn', fleetKey, actions: [Switch], offers: [Vote], answer: () => 'yes', ...handlers, ...more };
+  const server = createServer(async (incoming, outgoing) => {
+    const init = { method: 'POST', headers: incoming.headers, body: await text(incoming) };
+    const { type } = JSON.parse(init.body);
+    served.requests.push(init);
+    served.types.push(type);
+    const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
+    if (response === null) outgoing.destroy();
+    else outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${server.address().port}/`;
+  const served = { url, options, calls, requests: [], types: [], intercept: (handle, _type) => handle() };
+  return served;
+}

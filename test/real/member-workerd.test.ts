@@ -1,0 +1,67 @@
+// A function member in workerd, the runtime of Cloudflare Workers, without its Node compatibility.
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { expect, onTestFinished, test } from 'vitest';
+import { fleet } from '../../src/entry/fleet.ts';
+import { useSecret } from '../features/fleet/mesh/functions.ts';
+import { idle, outcomes, SAFE, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
+import { newHome, opened } from '../features/fleet/running-fleets.ts';
+
+const WORKER = `
+import { env } from 'cloudflare:workers';
+import { functionMember } from 'skein/member';
+const now = Date.now;
+Date.now = () => now() + 20_000; // a wrong clock, which the node has to allow for
+let committed = 'nothing';
+export default {
+  fetch: functionMember({
+    name: 'cdn',
+    fleetKey: env.FLEET_KEY,
+    actions: ['${Switch.type}'],
+    prepare: ({ version }) => 'routes-' + version,
+    commit: (_payload, routes, { idempotencyKey }) => void (committed = idempotencyKey + ' ' + routes),
+    offers: ['${Vote.type}'],
+    answer: () => navigator.userAgent + ': ' + committed,
+  }),
+};`;
+const CONFIG = `using Workerd = import "/workerd/workerd.capnp";
+const config :Workerd.Config = (
+  services = [(name = "cdn", worker = (
+    modules = [(name = "worker.js", esModule = embed "worker.js")],
+    bindings = [(name = "FLEET_KEY", fromEnvironment = "FLEET_KEY")],
+    compatibilityDate = "2025-06-01"))],
+  sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "cdn")]);`;
+
+test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
+  'with workerd, a function member commits an action and answers a gather',
+  async () => {
+    useSecret();
+    const { mesh } = await opened(fleet({ name: 'edge', agents: [idle] }));
+    const cwd = newHome();
+    await build({
+      stdin: { contents: WORKER, resolveDir: import.meta.dirname },
+      bundle: true,
+      format: 'esm',
+      conditions: ['skein-source'],
+      external: ['cloudflare:workers'],
+      outfile: join(cwd, 'worker.js'),
+    });
+    writeFileSync(join(cwd, 'config.capnp'), CONFIG);
+    const env = { PATH: process.env.PATH, FLEET_KEY: await mesh.publicKey() };
+    const workerd = spawn('workerd', ['serve', 'config.capnp', '--control-fd=3'], { cwd, env, stdio: ['ignore', 2, 2, 'pipe'] });
+    onTestFinished(() => void workerd.kill('SIGKILL'));
+    const url = `http://127.0.0.1:${JSON.parse((await once(workerd.stdio[3], 'data'))[0]).port}/`;
+
+    expect((await fetch(url, { method: 'POST', body: '{}' })).status).toBe(401);
+    await mesh.register('cdn', url);
+    expect(outcomes(await mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'v2' }))).toEqual({ cdn: 'committed' });
+    expect((await mesh.gather(Vote, {})).answers).toMatchObject([{ value: 'Cloudflare-Workers: v2 routes-2' }]);
+    workerd.kill('SIGKILL');
+    await once(workerd, 'exit');
+    expect(outcomes(await mesh.act(Switch, { version: 3 }, SAFE))).toEqual({ cdn: 'failed' });
+  },
+  120_000,
+);
