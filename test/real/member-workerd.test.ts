@@ -5,28 +5,36 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
-import { fleet } from '../../src/entry/fleet.ts';
+import { defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { useSecret } from '../features/fleet/mesh/functions.ts';
-import { idle, outcomes, SAFE, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
+import { idle, outcomes, SAFE } from '../features/fleet/mesh/meshes.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 
+const Switch = defineContract('switch', Type.Object({ version: Type.Integer() }));
+const Status = defineContract('status', Type.Object({}), { result: Type.String() });
+/** The mesh guide shows its first part. */
 const WORKER = `
 import { env } from 'cloudflare:workers';
 import { functionMember } from 'skein/member';
-const now = Date.now;
-Date.now = () => now() + 20_000; // a wrong clock, which the node has to allow for
-let committed = 'nothing';
+
 export default {
   fetch: functionMember({
     name: 'cdn',
     fleetKey: env.FLEET_KEY,
-    actions: ['${Switch.type}'],
+    actions: ['app.intent.switch.v1'],
     prepare: ({ version }) => 'routes-' + version,
-    commit: (_payload, routes, { idempotencyKey }) => void (committed = idempotencyKey + ' ' + routes),
-    offers: ['${Vote.type}'],
-    answer: () => navigator.userAgent + ': ' + committed,
+    commit: (_payload, routes, { idempotencyKey }) => activate(routes, idempotencyKey),
+    offers: ['app.intent.status.v1'],
+    answer: () => readStatus(),
   }),
-};`;
+};
+
+let committed = 'nothing';
+const activate = (routes, key) => void (committed = key + ' ' + routes);
+const readStatus = () => navigator.userAgent + ': ' + committed;
+const now = Date.now;
+Date.now = () => now() + 20_000; // a wrong clock, which the node has to allow for
+`;
 const CONFIG = `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
   services = [(name = "cdn", worker = (
@@ -58,7 +66,7 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
     expect((await fetch(url, { method: 'POST', body: '{}' })).status).toBe(401);
     await mesh.register('cdn', url);
     expect(outcomes(await mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'v2' }))).toEqual({ cdn: 'committed' });
-    expect((await mesh.gather(Vote, {})).answers).toMatchObject([{ value: 'Cloudflare-Workers: v2 routes-2' }]);
+    expect((await mesh.gather(Status, {})).answers).toMatchObject([{ value: 'Cloudflare-Workers: v2 routes-2' }]);
     workerd.kill('SIGKILL');
     await once(workerd, 'exit');
     expect(outcomes(await mesh.act(Switch, { version: 3 }, SAFE))).toEqual({ cdn: 'failed' });

@@ -1,6 +1,6 @@
 /**
  * The node's side of keys on one member connection. It challenges the client, registers its key for the names that it joins, and
- * turns its signed lines into answers and commits. See docs/reference/member-keys.md.
+ * turns its signed lines into answers and commits. See design/formats/member-statements.md.
  */
 import { randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';

@@ -1,5 +1,5 @@
 /**
- * The statements that members and external agents sign with their own Ed25519 keys. docs/reference/member-keys.md describes the
+ * The statements that members and external agents sign with their own Ed25519 keys. design/formats/member-statements.md describes the
  * format. It uses no API of Node.
  */
 

@@ -48,8 +48,8 @@ async function prove({ home }, id: string) {
 
 const left = (app, name) => expect.poll(() => memberNamed(app, name), PATIENT).toBeUndefined();
 
-test("the reference's test vector is a valid statement", () => {
-  const page = readFileSync(join(import.meta.dirname, '../../../../docs/reference/member-keys.md'), 'utf8');
+test("the format's test vector is a valid statement", () => {
+  const page = readFileSync(join(import.meta.dirname, '../../../../design/formats/member-statements.md'), 'utf8');
   const ask = { fleet: 'edge', id: 'g1', contract: 'app.intent.vote.v1', salt: 's1', calls: [{ call: 1, member: 'gate' }] };
   const signed = signedAnswer(newKey(Buffer.alloc(32, 1)), { ...ask, digest: hash('sha256', 's1{"text":"ship?"}') }, 'sí');
   expect(page).toContain(`key        ${signed.key}\ntext       ${signed.text}\nsignature  ${signed.signature}\n`);

@@ -1,5 +1,5 @@
 /**
- * Serves a mesh client that speaks the plain JSON-lines member protocol (docs/reference/member-protocol.md). The client's members
+ * Serves a mesh client that speaks the plain JSON-lines member protocol (design/formats/member-protocol.md). The client's members
  * take part in coordinated actions: each member first prepares, and then commits at the target time or aborts.
  *
  * `MemberHost` is the state machine that tracks those steps. It exchanges protocol messages (frames) with `Sector`, the

@@ -1,6 +1,6 @@
 /**
  * Defines and validates the JSON lines on a fleet's member socket, over which other processes join its mesh.
- * docs/reference/member-protocol.md describes all but those that only `joinMesh` uses.
+ * design/formats/member-protocol.md describes all but those that only `joinMesh` uses.
  */
 import { findInexactNumber } from '../../../../core/kernel/exact-json.ts';
 import {

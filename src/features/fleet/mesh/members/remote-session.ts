@@ -1,6 +1,6 @@
 /**
  * What a node adds to the connection of a client on another machine, which it does not trust: its `Admission`,
- * limits, the lease, and the measurements of latency and clock. See docs/reference/member-protocol.md.
+ * limits, the lease, and the measurements of latency and clock. See design/formats/member-protocol.md.
  */
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { errorMessage, InvalidDataError } from '../../../../core/kernel/index.ts';
