@@ -21,10 +21,10 @@ export default {
   fetch: functionMember({
     name: 'cdn',
     fleetKey: env.FLEET_KEY,
-    actions: ['app.intent.switch.v1'],
+    actions: ['app.event.switch.v1'],
     prepare: ({ version }) => 'routes-' + version,
     commit: (_payload, routes, { idempotencyKey }) => activate(routes, idempotencyKey),
-    offers: ['app.intent.status.v1'],
+    offers: ['app.event.status.v1'],
     answer: () => readStatus(),
   }),
 };

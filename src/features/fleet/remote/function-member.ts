@@ -35,7 +35,7 @@ const RULES: OptionRules<FunctionMemberOptions> = {
  *
  * @throws InvalidOptionError for an invalid option.
  * @example
- * export default { fetch: functionMember({ name: 'cdn', fleetKey, actions: ['app.intent.switch.v1'], commit }) };
+ * export default { fetch: functionMember({ name: 'cdn', fleetKey, actions: ['app.event.switch.v1'], commit }) };
  */
 export function functionMember<
   const A extends readonly MemberContract[] = readonly [],
