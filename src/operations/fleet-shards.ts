@@ -16,6 +16,7 @@ export interface FleetShardReading {
   readonly state: 'running' | 'stopped' | 'over budget' | 'degraded' | NonNullable<ReturnType<typeof haltedState>>;
   readonly kind: string;
   readonly scope: Readonly<Record<string, string>>;
+  readonly trust: number;
   readonly offers: readonly string[];
   /** The number of its unfinished messages. */
   readonly activeTasks: number;
@@ -100,6 +101,7 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     const { instances: all = [], lastDecision = null } = pools.get(name) ?? {};
     const names = (isDraining?: true): string[] => all.filter((one) => one.isDraining === isDraining).map((one) => one.name);
     const scaled = shard.instances && { instances: { ...shard.instances, active: names(), draining: names(true), lastDecision } };
-    return { fleet, name, state, kind: shard.kind, scope: shard.scope, offers, activeTasks, completed, failed, ...scaled };
+    const { kind, scope, trust = 1 } = shard;
+    return { fleet, name, state, kind, scope, trust, offers, activeTasks, completed, failed, ...scaled };
   });
 }

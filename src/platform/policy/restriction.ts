@@ -23,6 +23,8 @@ export interface Vocabulary {
   }[];
   /** For each agent, the activity that starts its handler and the contracts that it accepts. */
   readonly handlers: readonly { readonly activity: string; readonly agent: string; readonly inputs: readonly Contract[] }[];
+  /** The trust level of each sender and receiver. */
+  readonly trust: ReadonlyMap<string, number>;
 }
 
 interface PolicyJson {
@@ -66,7 +68,10 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   const schema = buildCedarSchema(vocabulary);
   const problems = engine.validate(policies, schema);
   if (problems.length > 0) return invalid(problems.map(explainProblem));
-  const compiled = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
+  const entities = [...vocabulary.trust].flatMap(([id, trust]) =>
+    ['Agent', 'Resource'].map((type) => ({ uid: { type, id }, attrs: { trust }, parents: [] })),
+  );
+  const compiled = makePolicySet({ policies, schema, packs: [], entities, reviewers: [], contracts: [] });
   if (!compiled.ok) return invalid(compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
   // Every action counts as `granted`, so it needs no `permit`. Only the `forbid` rules have an effect.
   return { ok: true, value: createGate({ set: compiled.set, granted: () => true }) };
@@ -93,7 +98,8 @@ function buildCedarSchema({ messages, handlers }: Vocabulary): object {
       return [`do ${activity}`, action(record({ message: record({ type: { type: 'String' }, ...data }) }))] as const;
     }),
   ];
-  return { '': { entityTypes: { Agent: {}, Resource: {} }, actions: Object.fromEntries(actions) } };
+  const party = { shape: record({ trust: { type: 'Long' } }) };
+  return { '': { entityTypes: { Agent: party, Resource: party }, actions: Object.fromEntries(actions) } };
 }
 
 /**

@@ -10,6 +10,7 @@ import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../co
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
 import { aFlag } from '../../flow/definition/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
+import { TRUST_MAX, TRUST_MIN } from '../../shards/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';
 import type { InstanceOptions } from './instance-types.ts';
@@ -27,6 +28,7 @@ const RULES = {
   offers: is.required(is.listOf(aContract, 1)),
   kind: is.oneOf(...fleet.SHARD_KINDS),
   scope: is.recordOf(is.text),
+  trust: is.integer(TRUST_MIN, TRUST_MAX),
   maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),
   goals: is.recordOf(aFlag),
   bid: is.function,
@@ -69,8 +71,8 @@ export function shard(
   checkArgument('shard', 'name', name, is.text);
   const owner = `shard ${name}`;
   checkArgument(owner, 'options', options, is.object);
-  const { kind = 'domain', scope = {}, maxCostUsd, goals = {}, bid = (): number => 0, instances, ...others } = options;
-  checkOptions(owner, { offers: others.offers, kind, scope, maxCostUsd, goals, bid, instances }, RULES);
+  const { kind = 'domain', scope = {}, trust, maxCostUsd, goals = {}, bid = (): number => 0, instances, ...others } = options;
+  checkOptions(owner, { offers: others.offers, kind, scope, trust, maxCostUsd, goals, bid, instances }, RULES);
   const problem = findProblem(options);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
@@ -87,7 +89,12 @@ export function shard(
       ...base.plan,
       isShard: true,
       atOnce: base.plan.atOnce * max,
-      profile: { kind, scope: { ...scope }, ...(scaling && { instances: { min, max, command: scaling.command.type } }) },
+      profile: {
+        kind,
+        scope: { ...scope },
+        ...(trust !== undefined && { trust }),
+        ...(scaling && { instances: { min, max, command: scaling.command.type } }),
+      },
       ...(maxCostUsd !== undefined && { maxCostUsd }),
     },
     run: withInstance(base.run, { name, resource: undefined }) as Agent['run'],

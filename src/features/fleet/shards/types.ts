@@ -40,6 +40,8 @@ export interface FleetShardOptions<
    * value excludes it.
    */
   readonly scope?: fleet.Scope;
+  /** Its trust level, from 1 to 10. The fleet's policy reads it as `principal.trust` or `resource.trust`. Default: 1. */
+  readonly trust?: number;
   /**
    * The most that one message may cost, in US dollars. A higher bid is refused, and a step that would exceed the limit fails.
    * Default: no limit.

@@ -36,6 +36,7 @@ interface AgentContracts {
   readonly says: readonly Contract[];
   readonly offers?: readonly Contract[];
   readonly actions?: readonly Contract[];
+  readonly profile?: { readonly trust?: number };
 }
 
 export interface ApprovalOptions {
@@ -236,6 +237,7 @@ function buildVocabulary({ agents: all, inputs, outputs }: ApprovalOptions, name
       const senders = principalsWith('says', type);
       return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: principalsWith('takes', type) };
     }),
+    trust: new Map([[names.outside, 1], ...all.map(({ name, profile }) => [names.agent(name), profile?.trust ?? 1] as const)]),
     handlers: agents.map(({ name, who, takes }) => ({ activity: `flow.${name}`, agent: who, inputs: takes })),
   };
 }

@@ -47,6 +47,7 @@ export interface FlowAgent {
   readonly profile?: {
     readonly kind: string;
     readonly scope: Readonly<Record<string, string>>;
+    readonly trust?: number;
     /** `command` is the contract type with which an operator adds or retires one. */
     readonly instances?: { readonly min: number; readonly max: number; readonly command: string };
   };

@@ -17,6 +17,7 @@ import {
 import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/entry/shards.ts';
 import { runCommand } from '../../shards/command.ts';
 import { until, useShards } from '../../shards/fixture.ts';
+import { expectTrustLevels, TRUSTING } from './shard-trust.ts';
 
 const text = Type.Optional(Type.String());
 const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), { orderingKey: 'service' });
@@ -211,6 +212,11 @@ describe('shards in a fleet', () => {
     );
     expect(await app.call(Fix, {})).toBe('main');
     await expect(app.call(Alert, {})).rejects.toThrow(/main failed.*polic/);
+  });
+
+  it('have a trust level that the policy reads', async () => {
+    await expectTrustLevels(await open(TRUSTING.agents, TRUSTING));
+    for (const trust of [0, 11, 1.5, '7', null]) expect(() => named('main', { trust })).toThrow('trust');
   });
 
   it('get the signals and the cancellation of their request, and replay', async () => {
