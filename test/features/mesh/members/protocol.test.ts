@@ -75,7 +75,7 @@ describe('membership', () => {
 
   it('drops a host that joins an invalid member', () => {
     const { world } = mesh();
-    world.startHost('a', [{ name: 'bad', prepareMs: -1 }]);
+    world.startHost('a', [{ name: 'bad', pool: -1 }]);
     expect(world.answer(({ type }) => type === 'drop-host').reason).toBe('it sent an invalid message');
     expect(world.act('a').counts.committed).toBe(3);
   });
@@ -98,8 +98,8 @@ describe('an operation', () => {
     expect(world.framesAtRoot).toBe(0);
   });
 
-  it('prepares at once for a distant T, whatever time was declared or measured', () => {
-    const { world } = mesh([{ name: 'slow', takesMs: 10_000, prepareMs: 10_000 }]);
+  it('prepares at once for a distant T, whatever time was measured', () => {
+    const { world } = mesh([{ name: 'slow', takesMs: 10_000 }]);
     const leads = () => {
       const result = world.act('a', { at: world.root.clock() + 100_000, quorum: 1 });
       expect(result.counts.inWindow).toBe(4);
@@ -114,7 +114,8 @@ describe('an operation', () => {
   });
 
   it('waits minutes for a member whose prepare is known to take that long', () => {
-    const { world } = mesh([{ name: 'slow', takesMs: 150_000, prepareMs: 150_000 }]);
+    const { world } = mesh([{ name: 'slow', takesMs: 150_000 }]);
+    world.act('a', { timeoutMs: 200_000 });
     expect(world.act('a').counts.committed).toBe(4);
   });
 

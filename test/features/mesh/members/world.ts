@@ -92,19 +92,21 @@ export class World {
   }
 
   /** A member is a name, or a spec with `takesMs` (a number or a function) and `does`: { prepare, commit } as 'throw', 'hang' or 'refuse'. */
-  startHost(node, members, { delayMs = 0.1, offsetMs = 0, commitLeadMs = 0 } = {}) {
+  startHost(node, members, { delayMs = 0.1, offsetMs = 0, commitLeadMs = 0, alter = (frame) => frame } = {}) {
     const key = `host${this.#serial++}`;
     const specs = new Map(members.map((each) => (typeof each === 'string' ? [each, { name: each }] : [each.name, each])));
     const host = this.#process(new MemberHost({ incarnation: key, commitLeadMs }), offsetMs, (effect) => {
       if (effect.type === 'send')
-        this.#carry(delayMs, effect.frame, (frame) => this.nodes.get(node).input({ type: 'host-frame', host: key, frame }));
+        this.#carry(delayMs, effect.frame, (frame) =>
+          this.nodes.get(node).input({ type: 'host-frame', host: key, frame: alter(frame) }),
+        );
       else if (effect.type === 'name-taken') host.taken.push(...effect.names);
       else if (effect.operation && effect.type !== 'stage')
         for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
     });
     this.nodes.get(node).hosts.set(key, Object.assign(host, { key, node, delayMs, taken: [] }));
-    for (const { name, actions = ['switch'], labels, prepareMs, pool } of specs.values())
-      host.input({ type: 'join', member: { name, actions, labels, prepareMs, pool } });
+    for (const { name, actions = ['switch'], labels, pool } of specs.values())
+      host.input({ type: 'join', member: { name, actions, labels, pool } });
     return host;
   }
 

@@ -10,6 +10,7 @@ import type { Frame } from './messages.ts';
 export const LINK_TIMEOUT_MS = 10_000;
 const PING_MS = 1_000;
 const PINGS_KEPT = 8;
+const OPEN_PINGS_MAX = 64;
 /** The first pings follow each other at once, so that a new link is soon usable. */
 const QUICK_PINGS = 4;
 const RETRANSMIT_MS_MIN = 30;
@@ -59,6 +60,8 @@ export class Link<Out> {
   readonly #clock = new ClockBound();
   /** The recent round-trip times in milliseconds. */
   readonly #roundTripsMs: number[] = [];
+  /** When the unanswered pings were sent. A reply that names another time would let the peer choose its own delay. */
+  readonly #openPings: number[] = [];
   /** Received messages that cannot be delivered yet, by sequence number. */
   readonly #undelivered = new Map<number, unknown>();
   readonly #unacknowledged: Out[] = [];
@@ -145,6 +148,7 @@ export class Link<Out> {
       this.#pingAt = this.#isDirect ? Infinity : now + intervalMs;
       this.#silentMs += intervalMs;
       frames.push({ ...head, ping: now });
+      if (this.#openPings.push(now) > OPEN_PINGS_MAX) this.#openPings.shift();
     }
     const isRetry = now >= this.#retransmitAt;
     const end = this.#acknowledged + this.#unacknowledged.length;
@@ -180,9 +184,12 @@ export class Link<Out> {
    */
   #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
     if (this.#isDirect) return void (this.#roundTripsMs[0] = 0);
+    const index = this.#openPings.indexOf(sent);
+    if (index === -1) return;
+    this.#openPings.splice(0, index + 1);
     // The round trip, without the time that the peer held the ping. Clock drift can make that negative for a very short trip, so
     // it is clamped at zero.
-    const tripMs = Math.max(0, now - sent - (answered - received));
+    const tripMs = Math.max(0, now - sent - Math.max(0, answered - received));
     // Describe the exchange as if the peer had answered at once. Pad both ends by the possible clock drift, which widens the
     // error bound of the offset.
     const padMs = driftMs(now - sent);

@@ -8,7 +8,12 @@ it('does not lengthen the lead of a slow member because quick ones were stalled'
   const members = roster.select({ action: 'switch' });
   for (const stallMs of [0, 100])
     for (const [index, member] of members.entries())
-      roster.observe(member, 'switch', { name: member.name, outcome: 'committed', prepareMs: usual[index] + stallMs });
+      roster.observe(
+        member,
+        'switch',
+        { name: member.name, outcome: 'committed', prepareMs: usual[index] + stallMs },
+        3000 + stallMs,
+      );
 
   const leads = roster.leadsMs(members, 'switch');
   expect(leads.at(-1)).toBeGreaterThan(3100);

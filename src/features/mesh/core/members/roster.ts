@@ -26,6 +26,9 @@ const NOISE_MS = 20;
 const PRIOR_RATIO = 1.3;
 /** The weight of a new sample in a member's usual prepare time. */
 const LEVEL_GAIN = 0.3;
+/** Hosts report the prepare times, so a lead is limited to this multiple of the wait that the node has measured itself. */
+const WAIT_RATIO_MAX = 2;
+const WAIT_DECAY = 0.9;
 const NO_LABELS = Object.freeze({});
 
 export interface Member {
@@ -35,8 +38,8 @@ export interface Member {
   readonly labels: Readonly<Record<string, string>>;
   /** For each action, its usual prepare time; NaN until it has been measured. */
   readonly measuredMs: number[];
-  /** The prepare time that the member declared when it joined. It is used until there is a measurement. */
-  declaredMs: number | undefined;
+  /** The recent peak of how long this node has waited for a vote of its host, for each action. Null before its first. */
+  waitedMs: number[] | null;
   /** The number of faults since its last commit. */
   faults: number;
   readonly cluster: Cluster;
@@ -134,7 +137,7 @@ export class Roster {
   }
 
   /** Adds a member. Returns false if the name is taken. */
-  join(host: string, { name, actions, labels = NO_LABELS, prepareMs, pool }: MemberSpec): boolean {
+  join(host: string, { name, actions, labels = NO_LABELS, pool }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
     const quarantine = this.#quarantines.get(name) ?? null;
@@ -147,7 +150,7 @@ export class Roster {
       actions,
       labels,
       measuredMs,
-      declaredMs: prepareMs,
+      waitedMs: null,
       faults: 0,
       cluster,
       quarantine,
@@ -262,27 +265,29 @@ export class Roster {
     );
   }
 
-  /** Returns each member's lead in milliseconds, or null for a member without a measurement or a declared time. */
+  /** Returns each member's lead in milliseconds, or null for a member without a measurement. */
   leadsMs(members: readonly Member[], action: string): (number | null)[] {
     return members.map((member) => {
-      const measuredMs = member.measuredMs[member.actions.indexOf(action)]!;
-      const usualMs = Number.isNaN(measuredMs) ? member.declaredMs : measuredMs;
-      if (usualMs === undefined) return null;
+      const index = member.actions.indexOf(action);
+      const usualMs = member.measuredMs[index]!;
+      if (Number.isNaN(usualMs)) return null;
       const spread = this.#safetyRatios.get(durationGroup(action, usualMs));
       const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
-      return Math.ceil((usualMs + NOISE_MS) * ratio - NOISE_MS);
+      const limitMs = WAIT_RATIO_MAX * member.waitedMs![index]! + NOISE_MS;
+      return Math.ceil(Math.min((usualMs + NOISE_MS) * ratio - NOISE_MS, limitMs));
     });
   }
 
   /** Updates a member's prepare time and fault count from its result. Returns true if the member is newly quarantined. */
-  observe(member: Member, action: string, result: HostResult): boolean {
+  observe(member: Member, action: string, result: HostResult, waitedMs: number): boolean {
     const index = member.actions.indexOf(action);
-    if (result.prepareMs !== undefined)
+    if (result.prepareMs !== undefined) {
       member.measuredMs[index] = this.#learn(action, member.measuredMs[index]!, result.prepareMs);
-    else if (result.fault === 'hung') {
+      member.waitedMs ??= member.actions.map(() => 0);
+      member.waitedMs[index] = Math.max(waitedMs, WAIT_DECAY * member.waitedMs[index]!);
+    } else if (result.fault === 'hung') {
       // The estimate was wrong, so next time the member starts at once.
       member.measuredMs[index] = Number.NaN;
-      member.declaredMs = undefined;
     }
     if (isQuarantined(member)) return false;
     if (result.outcome === 'committed') member.faults = 0;

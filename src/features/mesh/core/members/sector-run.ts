@@ -65,6 +65,10 @@ interface Group {
   readonly remote: RemotePath | undefined;
   /** Whether the host was sent a decision to commit. */
   mayCommit: boolean;
+  /** When the members that have not voted were to start preparing, latest first. */
+  startsAt: number[];
+  /** The longest time from a start to a vote, on this node's clock. It limits the effect of the times that the host reports. */
+  waitedMs: number;
 }
 
 export class SectorRun {
@@ -95,6 +99,8 @@ export class SectorRun {
   #hasNewVotes = false;
   #votedAt = -Infinity;
   #decisionLateMs = 0;
+  /** T on this node's clock, once the decision is to commit. */
+  #commitAt = Infinity;
 
   constructor(sector: Sector, via: RootLink, invite: Extract<RootToSector, { type: 'invite' }>, now: number) {
     const { run, id, selection, obeysBreakers = false, required } = invite;
@@ -119,6 +125,8 @@ export class SectorRun {
           committed: 0,
           remote: sector.remotePaths.get(member.host),
           mayCommit: false,
+          startsAt: [],
+          waitedMs: 0,
         });
       this.#groups.get(member.host)!.members.push(member);
     }
@@ -129,7 +137,7 @@ export class SectorRun {
     for (const [host, { members, remote }] of this.#groups) {
       // The plan does not wait for remote members. The ballot does, as far as the quorum needs them.
       if (remote !== undefined) {
-        remoteMs = Math.max(remoteMs ?? 0, remoteDelayMs(remote));
+        remoteMs = Math.max(remoteMs ?? 0, roundDelay(remote.slowDelayMs));
         continue;
       }
       const { delayMs, slowDelayMs } = sector.hosts.links.get(host)!;
@@ -199,7 +207,7 @@ export class SectorRun {
         ...(group.remote !== undefined && { remote: group.remote }),
       });
     }
-    this.#sendPrepares();
+    this.#sendPrepares(now);
   }
 
   busyMembers(action: string, now: number): Member[] {
@@ -227,6 +235,7 @@ export class SectorRun {
     this.#giveUpAt = (mayCommit ? Math.max(now, at ?? now) + plan.commitTimeoutMs : now) + REPORT_GRACE_MS;
     this.forgetAt = this.#giveUpAt + RETENTION_MS;
     if (mayCommit) this.#commit = { id: this.id, at: decision.at! };
+    if (mayCommit) this.#commitAt = at!;
     for (const host of this.#held.keys()) {
       const why = mayCommit ? 'its process was still getting the current value' : reason;
       this.#fillMissingResults(this.#groups.get(host)!, mayCommit ? 'missed' : 'aborted', why);
@@ -252,12 +261,17 @@ export class SectorRun {
     this.#hasNewVotes = true;
     if (message.type === 'votes') {
       if (message.prepared + message.declined > group.members.length) return false;
+      noteVotes(group, message.prepared + message.declined, now);
       group.prepared = message.prepared;
       group.declined = message.declined;
       if (group.remote !== undefined) group.committed = message.committed ?? 0;
       return true;
     }
-    this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
+    // A member that prepares after the decision sends no vote.
+    noteVotes(group, group.members.length, Math.min(now, this.#commitAt));
+    // Later operations allow for a late decision. It must have cost the host its commits, and arrived before this report.
+    if (message.members.every(({ outcome }) => outcome !== 'committed'))
+      this.#decisionLateMs = Math.max(this.#decisionLateMs, Math.min(message.decisionLateMs, now - this.#commitAt));
     for (const result of message.members) {
       // A host reports its members in the order in which they were invited.
       const member = group.members[group.results.length];
@@ -290,7 +304,7 @@ export class SectorRun {
 
   poll(now: number): void {
     const { run, invited, remoteMs } = this.offer;
-    this.#sendPrepares();
+    this.#sendPrepares(now);
     if (now >= this.#giveUpAt) {
       this.#giveUpAt = Infinity;
       for (const host of this.#groups.keys()) this.loseHost(host);
@@ -343,14 +357,18 @@ export class SectorRun {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
   }
 
-  #sendPrepares(): void {
+  #sendPrepares(now: number): void {
     const { hosts, roster, holds } = this.#sector;
     for (const [host, prepare] of this.#held) {
-      const { members } = this.#groups.get(host)!;
+      const group = this.#groups.get(host)!;
+      const { members } = group;
       const isHeld = (some: readonly Member[]): boolean => holds?.(this.#action, some) === true;
       // A member that has left gets no delivery. Finding those is the slower check, so it comes last.
       if (!this.#isDelivery && isHeld(members) && isHeld(members.filter((member) => roster.isConnected(member)))) continue;
       this.#held.delete(host);
+      group.startsAt = prepare.leadsMs
+        .map((leadMs) => Math.max(now, prepare.readyBy - (leadMs ?? Infinity)))
+        .toSorted((a, b) => b - a);
       hosts.send(host, prepare);
     }
   }
@@ -388,7 +406,7 @@ export class SectorRun {
     const { reason } = reported;
     const result = reason === undefined ? reported : { ...reported, reason: redactReason?.(this.id) ?? reason };
     const { name, fault, conflict: type, reason: detail = '' } = result;
-    const isNewlyQuarantined = roster.observe(member, this.#action, result);
+    const isNewlyQuarantined = roster.observe(member, this.#action, result, this.#groups.get(member.host)!.waitedMs);
     if (type !== undefined) {
       const sector = roster.clusters.sector.name;
       const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: conflictPriority(type, 1) };
@@ -411,9 +429,12 @@ export class SectorRun {
 
   #preparedDelays(): RemoteDelays {
     const counts = new Map<number, number>();
-    for (const { remote, prepared, results } of this.#groups.values())
-      if (remote !== undefined && prepared > 0 && results.length === 0)
-        counts.set(remoteDelayMs(remote), (counts.get(remoteDelayMs(remote)) ?? 0) + prepared);
+    for (const { remote, prepared, results, waitedMs } of this.#groups.values()) {
+      if (remote === undefined || prepared === 0 || results.length > 0) continue;
+      // A client reports its own delay, but its vote has just crossed the same path in both directions.
+      const delayMs = roundDelay(remote.isMeasured === true ? remote.slowDelayMs : Math.min(remote.slowDelayMs, waitedMs));
+      counts.set(delayMs, (counts.get(delayMs) ?? 0) + prepared);
+    }
     return [...counts];
   }
 
@@ -428,6 +449,12 @@ export class SectorRun {
   }
 }
 
-function remoteDelayMs({ slowDelayMs }: RemotePath): number {
-  return Math.ceil(slowDelayMs / DELAY_GRAIN_MS) * DELAY_GRAIN_MS;
+/** Votes are only totals, so each is matched with the earliest start that has none. */
+function noteVotes(group: Group, votes: number, now: number): void {
+  const startedAt = group.startsAt.splice(group.members.length - votes).at(-1) ?? now;
+  group.waitedMs = Math.max(group.waitedMs, now - startedAt);
+}
+
+function roundDelay(delayMs: number): number {
+  return Math.ceil(delayMs / DELAY_GRAIN_MS) * DELAY_GRAIN_MS;
 }

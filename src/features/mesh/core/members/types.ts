@@ -19,8 +19,6 @@ export interface MemberSpec {
   /** The names of the contracts that it acts on. */
   readonly actions: readonly string[];
   readonly labels?: Readonly<Record<string, string>>;
-  /** An estimate of how long `prepare` takes, used until it has been measured. */
-  readonly prepareMs?: number;
   /** Members that name the same pool share clusters, although they have different hosts. */
   readonly pool?: string;
 }
@@ -244,6 +242,8 @@ export interface RemotePath extends ClockEstimate {
   readonly delayMs: number;
   /** A one-way delay that is seldom exceeded. */
   readonly slowDelayMs: number;
+  /** Set if the node has timed the path itself. Otherwise the delays are the client's claim. */
+  readonly isMeasured?: true;
 }
 
 export interface SurveyAnswer {

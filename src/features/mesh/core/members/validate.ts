@@ -52,7 +52,6 @@ const SPEC = shape({
   name: text,
   actions: list(text),
   labels: optional((value) => isPlainObject(value) && Object.values(value).every(text)),
-  prepareMs: optional(duration),
   pool: optional(text),
 });
 
