@@ -172,7 +172,11 @@ export interface GatherTarget {
 }
 
 /** The members that can be called, and the names of the enrolled ones that cannot. */
-export type GatherTargets = readonly GatherTarget[] & Pick<GatherResult, 'away'>;
+export type GatherTargets = readonly GatherTarget[] &
+  Pick<GatherResult, 'away'> & {
+    /** @internal Called before the gather ends, unless its caller stops it. */
+    readonly onVerdict?: (reached: boolean) => void;
+  };
 
 /** Finds the members that offer the request's contract, without calling them. `signal` is aborted when the gather ends. */
 export type GatherSource = (request: GatherRequest, signal: AbortSignal) => GatherTargets | Promise<GatherTargets>;

@@ -11,7 +11,6 @@ import type { WorkInProgress } from './io/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { BroadcastHistory } from './broadcasts.ts';
 import type { MeshCommandReply, Line } from './commands/types.ts';
-import type { Kpis } from './kpis.ts';
 import type { MeshFigures, Told } from './live/types.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
@@ -238,16 +237,6 @@ export function replayLines({
     { text: `replaying ${pluralize(kept.length, 'broadcast')} to restarted agents${older}`, tone: 'dim' },
     ...behindLines(behind),
   ];
-}
-
-export function kpiLines(kpis: Kpis): readonly Line[] {
-  const width = (of: (kpi: Kpis['rows'][number]) => string): number => 2 + Math.max(...kpis.rows.map((each) => of(each).length));
-  const names = width(({ name, label = name }) => label);
-  const values = width(({ value }) => value);
-  return kpis.rows.map(({ name, label = name, value, target, met }) => ({
-    text: `${label.padEnd(names)}${value.padEnd(values)}${target}`,
-    tone: met === false ? 'strong' : 'dim',
-  }));
 }
 
 export function agentLines(row: AgentStatus): readonly Line[] {

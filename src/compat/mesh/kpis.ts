@@ -6,6 +6,9 @@
 import type { Accuracy, Calibration, Job, AvailabilityReport } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
+import { atMost, availabilityKpi, type Kpi, outageKpi, percentKpi } from '../../features/mesh/kpis.ts';
+
+export type { Kpi };
 
 export interface OperationEntry {
   readonly operation: string;
@@ -44,17 +47,6 @@ export interface OperationEntry {
   readonly cost?: Cost;
 }
 
-export interface Kpi {
-  /** Identifies the row, and never changes. */
-  readonly name: string;
-  /** The name to display, where it differs from `name`. */
-  readonly label?: string;
-  readonly value: string;
-  readonly target: string;
-  /** Whether the target is met, or null if there is not enough data. */
-  readonly met: boolean | null;
-}
-
 export interface Kpis {
   readonly operations: number;
   readonly rows: readonly Kpi[];
@@ -75,8 +67,6 @@ const LABELS: Readonly<Record<string, string>> = {
   'new agents, until 95 % are ready as planned': 'warm-up of new agents to 95 % on time',
   'after a change, until as many are as planned': 'adaptation after a latency change',
   'said by the root for one operation, p95': 'bytes sent by the root per operation, p95',
-  'cluster back after an outage, longest': 'longest cluster outage',
-  'sector back after an outage, longest': 'longest sector outage',
 };
 
 /** An operation counts as mesh-wide if it invited at least this share of the agents. */
@@ -92,11 +82,6 @@ const PLANNED_MIN = 100_000;
  * would dominate.
  */
 const PREDICTIONS_MIN = 20_000;
-/**
- * The uptime needed to judge availability. A shorter time would be too noisy: in 15 minutes, one bad second would use up the 0.1
- * % allowance.
- */
-const UPTIME_MS_MIN = 3_600_000;
 /** The id prefix of operations that only measure latency. The KPIs ignore them. */
 export const MEASURE = 'measure';
 
@@ -115,11 +100,6 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
   const operations = entries.filter(({ invited, operation }) => invited > 0 && !operation.startsWith(MEASURE));
   const sum = (of: (entry: OperationEntry) => number): number => operations.reduce((total, entry) => total + of(entry), 0);
   const invited = sum((entry) => entry.invited);
-  const percentKpi = (name: string, part: number, of: number, threshold: number, target: string, isUpperLimit = false): Kpi => {
-    if (of === 0) return { name, value: 'unknown yet', target, met: null };
-    const value = (100 * part) / of;
-    return { name, value: `${value.toFixed(2)} %`, target, met: isUpperLimit ? value <= threshold : value >= threshold };
-  };
   // The latency and cost targets apply to mesh-wide operations with one phase and an automatic T.
   const meshWide = operations.filter(
     ({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1,
@@ -206,9 +186,12 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
       calibrationKpi(calibration),
       ...predictionKpis(accuracy),
       ...rootCosts(meshWide),
-      availabilityKpi(service),
-      outageKpi(service, 'cluster', 5),
-      outageKpi(service, 'sector', 15),
+      availabilityKpi(
+        service.days.reduce((total, day) => total + day.full_ms, 0),
+        service.days.reduce((total, day) => total + day.up_ms, 0),
+      ),
+      longestOutage(service, 'cluster'),
+      longestOutage(service, 'sector'),
       ...responseKpis(jobs),
     ].map(withLabel),
     weakest: [...byCluster]
@@ -247,12 +230,6 @@ function calibrationKpi(calibration: readonly Calibration[]): Kpi {
   if (errors.length === 0) return { name, value: 'unknown yet', target, met: null };
   const worstError = Math.max(...errors);
   return { name, value: `${worstError.toFixed(1)} points`, target, met: worstError <= 1 };
-}
-
-/** Builds a KPI with an upper limit. A null `value` means that it has not been measured. */
-function atMost(name: string, value: number | null, limit: number, unit: string, target = `<= ${limit} ${unit}`): Kpi {
-  if (value === null) return { name, value: 'unknown yet', target, met: null };
-  return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= limit };
 }
 
 /**
@@ -303,31 +280,9 @@ function responseKpis(jobs: readonly Job[]): readonly Kpi[] {
   return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * questions.length }];
 }
 
-function availabilityKpi({ days }: AvailabilityReport): Kpi {
-  const name = 'time with 95 % of agents active';
-  const target = '>= 99.9 %';
-  const up = days.reduce((sum, each) => sum + each.up_ms, 0);
-  if (up === 0) return { name, value: 'unknown yet', target, met: null };
-  const value = (100 * days.reduce((sum, each) => sum + each.full_ms, 0)) / up;
-  return {
-    name,
-    value: `${value.toFixed(2)} % of ${formatDuration(up)}`,
-    target,
-    met: up < UPTIME_MS_MIN ? null : value >= 99.9,
-  };
-}
-
 /** The longest outage, from its detection until 95 % of the agents were back. An ongoing outage counts until now. */
-function outageKpi({ outages, open, at }: AvailabilityReport, kind: 'cluster' | 'sector', minutes: number): Kpi {
-  const name = `${kind} back after an outage, longest`;
-  const target = `<= ${minutes} min`;
+function longestOutage({ outages, open, at }: AvailabilityReport, kind: 'cluster' | 'sector'): Kpi {
   const ongoingMs = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
   const longest = Math.max(-1, ...ongoingMs, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
-  if (longest === -1) return { name, value: 'no outage', target, met: null };
-  return {
-    name,
-    value: formatDuration(longest) + (ongoingMs.length > 0 ? ', still down' : ''),
-    target,
-    met: longest <= minutes * 60_000,
-  };
+  return outageKpi(kind, longest === -1 ? null : longest, ongoingMs.length > 0);
 }

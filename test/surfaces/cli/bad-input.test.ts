@@ -80,7 +80,8 @@ it.each([
     line,
     'skein up',
   ]),
-  ['mesh kpis', 'skein mesh up'],
+  ['mesh kpis', 'skein up'],
+  ['mesh incidents', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
   const answer = await typed(temporary('no-mesh'), line.split(' '));
   expect([answer.code, answer.document.what, answer.document.next]).toEqual([4, 'no mesh is running here', next]);

@@ -8,6 +8,7 @@
  * An operator may follow up in natural language, such as "heal it". The status commands therefore call `Conversation.about` to
  * set what "it" refers to, and may suggest an action that the operator can confirm.
  */
+import { checklistLine, kpiLines } from '../../../features/mesh/kpis.ts';
 import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
 import { contextText } from '../io/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -21,7 +22,6 @@ import {
   activityLines,
   count,
   incidentText,
-  kpiLines,
   pluralize,
   panel,
   refused,
@@ -236,7 +236,7 @@ export class StatusCommands {
 
   async kpis(): Promise<MeshCommandReply> {
     const kpis = await this.#mesh.kpis();
-    return { ok: true, says: kpiLines(kpis), data: kpis };
+    return { ok: true, says: kpiLines(kpis.rows), data: kpis };
   }
 
   async conflicts({
@@ -309,7 +309,7 @@ export class StatusCommands {
         .map(({ name, label = name, value, target, met }) => {
           // Figures about predictions cover only the time since start-up, because unlike the others they are not stored.
           const since = name.startsWith('predictions') && met !== null ? ' since start-up' : '';
-          return checklistLine(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
+          return checklistLine(met, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
         }),
       checklistLine(
         backup !== null && now - backup < DAY_MS,
@@ -348,8 +348,4 @@ export class StatusCommands {
       worst === '' ? `no sector got slower ${since}` : `latency rose ${since}, most in ${worst}`,
     );
   }
-}
-
-function checklistLine(good: boolean, text: string): Line {
-  return good ? { text: `ok    ${text}`, tone: 'dim' } : { text: `warn  ${text}`, tone: 'strong' };
 }

@@ -14,12 +14,15 @@ import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { AgentCalls } from './gather/gather-agents.ts';
 import { Cleanups } from './cleanups.ts';
+import { MeshHistory } from './history.ts';
+import { historyStore } from './history-store.ts';
 import { type MemberReplies, type ReportPlace, storeReport } from './sector-report.ts';
 import { type SpendBatch, SpendReports } from './members/spend-reports.ts';
 import type { ActResult } from './types.ts';
 
 export class MeshAccounts {
   readonly reports: SpendReports = new SpendReports((batch) => this.charge(batch));
+  readonly history: MeshHistory;
   /** Called to stop an operation whose budget is exhausted, or whose spending could not be recorded. */
   onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
@@ -37,6 +40,7 @@ export class MeshAccounts {
     this.#fleet = fleet;
     this.#flow = flow;
     this.#warn = warn;
+    this.history = new MeshHistory(historyStore(fleet.name, place));
   }
 
   /**
@@ -100,6 +104,11 @@ export class MeshAccounts {
   written(): Promise<void> {
     this.#writes.add(this.reports.idle());
     return this.#writes.idle();
+  }
+
+  close(): Promise<void> {
+    this.#writes.add(this.history.close());
+    return this.written();
   }
 
   /** Traces an action while `acting` is pending, and waits for its spending to be recorded before it returns the result. */

@@ -52,7 +52,7 @@ export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind'
 /** Where reports are stored: in the cluster's database if `cluster` is set, and otherwise in the state directory. */
 export interface ReportPlace {
   readonly home: string;
-  readonly cluster?: Pick<ClusterNode, 'name' | 'database' | 'cipher'> | undefined;
+  readonly cluster?: Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'database' | 'cipher'> | undefined;
 }
 
 /** Signs and stores a report, and returns its ledger entry. */

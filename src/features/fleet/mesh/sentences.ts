@@ -167,7 +167,11 @@ class SentenceInterpreter {
         : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
     }
     if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
-      throw unclearError(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
+      throw unclearError(
+        tool === 'kpis' || tool === 'daily'
+          ? `for this report, run skein mesh ${tool}`
+          : `"${tool.replace('_', ' ')}" works only in a numbered mesh`,
+      );
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {

@@ -3,7 +3,7 @@
  * state machines `Root`, `Coordinator` and `MemberHost`. The files beside this one are the rules that they apply.
  */
 export { Coordinator } from './members/coordinator.ts';
-export { admissionRefusal, meshHealth } from './members/health.ts';
+export { admissionRefusal, LOST_MS, meshHealth } from './members/health.ts';
 export { MemberHost } from './members/host.ts';
 export { oneWayDelays } from './members/link.ts';
 export { impedance } from './members/listing.ts';

@@ -15,6 +15,7 @@ import type {
   GatherResult,
   GatherSource,
   GatherTarget,
+  GatherTargets,
 } from '../../../platform/gather-types.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -60,6 +61,7 @@ class GatherRun<R> {
   #targets: readonly GatherTarget[] = [];
   #tally: Tally | null = null;
   #away: GatherResult['away'];
+  #onVerdict: GatherTargets['onVerdict'];
   #id = '';
   #needed = 0;
   #startedAt = 0;
@@ -124,6 +126,7 @@ class GatherRun<R> {
     );
     if (ended.aborted) return;
     this.#away = availableMembers.away;
+    this.#onVerdict = availableMembers.onVerdict;
     this.#targets = invite(request.type, availableMembers, this.#options);
     const people = this.#targets.flatMap(({ name, isPerson }) => (isPerson === true ? [name] : []));
     if (personTimeoutMs > timeoutMs && people.length > 0) {
@@ -225,6 +228,7 @@ class GatherRun<R> {
     const tally = this.#tally;
     if (this.#ended.signal.aborted) return;
     const reached = reason === 'quorum';
+    if (reason !== 'stopped') this.#onVerdict?.(reached);
     this.#settle.resolve({
       id: this.#id,
       reached,

@@ -43,6 +43,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
   ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
+  ['soft', /^hosts\/[0-9a-f]{12}\/mesh-history-1\.json$/], // statistics of the last day
   ['soft', /^runs\/\d+\/cache\//], // derived from the run's store and from git
   ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host

@@ -15,7 +15,7 @@ export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const flagsToCheck = memberFlags === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
   const allowed = memberFlags ?? [
     'yes',
-    ...(['status', 'freeze', 'thaw'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : []),
+    ...(['status', 'freeze', 'thaw', 'daily', 'kpis'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : []),
   ];
   const stray = flagsToCheck.find((name) => !allowed.includes(name) && isGiven(flags, name));
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');

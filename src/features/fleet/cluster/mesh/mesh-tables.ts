@@ -3,7 +3,8 @@
  * - `mesh_root`: the lease of the root, the elected coordinator.
  * - `mesh_operation`: coordinated actions and gathers, each stored in three parts: begin, decision and result. A *local*
  * operation is one that a single node runs without the root.
- * - `mesh_sector`: for each node, the members that it has quarantined, that is, excluded from operations.
+ * - `mesh_sector`: for each node, the members that it has quarantined, that is, excluded from operations. Another row,
+ * `history-1/<node>`, has its counts for the KPIs.
  * - `mesh_value`: the current values, and the proposals for them.
  *
  * A `session` is the id of one process lifetime of a node.
@@ -71,6 +72,8 @@ const WRITE = `
 
 type Row = Readonly<Record<(typeof OPERATION_PARTS)[number], string | null>>;
 
+type TableOwner = Pick<ClusterNode, 'database' | 'fleet' | 'session' | 'cipher'>;
+
 export interface RootLease {
   readonly session: string;
   /** Increases with each claim, and serves as a fencing token. */
@@ -84,14 +87,14 @@ export class MeshTables {
   readonly #cipher: StoreCipher | null;
   #revision = 0;
 
-  private constructor({ database, fleet, session }: ClusterNode, cipher: StoreCipher | null) {
+  private constructor({ database, fleet, session }: TableOwner, cipher: StoreCipher | null) {
     this.#database = database;
     this.#fleet = fleet.name;
     this.#session = session;
     this.#cipher = cipher;
   }
 
-  static async open(node: ClusterNode): Promise<MeshTables> {
+  static async open(node: TableOwner): Promise<MeshTables> {
     await migrate(node.database, 'mesh', MIGRATIONS);
     await migrate(node.database, 'mesh-sector', SECTOR_MIGRATIONS);
     await migrate(node.database, 'mesh-value', VALUE_MIGRATIONS);
@@ -153,8 +156,15 @@ export class MeshTables {
     return row === undefined ? null : ((await this.#decode(row.record)) as SectorRecord);
   }
 
-  /** Stores a node's quarantines. Returns a key that is unique to this write. */
-  async storeSector(node: string, record: SectorRecord): Promise<string> {
+  /** The rows of `mesh_sector` whose names start with `prefix`, by name. */
+  async loadByPrefix(prefix: string): Promise<Map<string, unknown>> {
+    const query = 'SELECT node, record FROM skein.mesh_sector WHERE fleet = $1 AND starts_with(node, $2)';
+    const rows = await this.#database.query<{ node: string; record: string }>(query, [this.#fleet, prefix]);
+    return new Map(await Promise.all(rows.map(async ({ node, record }) => [node, await this.#decode(record)] as const)));
+  }
+
+  /** Stores a node's quarantines or history. Returns a key that is unique to this write. */
+  async storeSector(node: string, record: object): Promise<string> {
     const revision = ++this.#revision;
     const rows = await this.#database.query(WRITE_SECTOR, [this.#fleet, node, this.#session, revision, this.#encode(record)]);
     if (rows.length === 0) throw new StoreError('busy', `the node ${node} has no lease`);

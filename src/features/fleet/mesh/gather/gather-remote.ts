@@ -59,12 +59,14 @@ export async function remoteTargets(
     call: (signal) => session.call(index, signal),
     onInvalid: () => void session.invalid.push(index),
   }));
-  return Object.assign(targets, opened.away && { away: opened.away });
+  const onVerdict = (reached: boolean): void => void (session.verdict = { reached });
+  return Object.assign(targets, { onVerdict }, opened.away && { away: opened.away });
 }
 
 class RemoteSession {
   /** The indexes of the members whose answers were invalid. */
   readonly invalid: number[] = [];
+  verdict: { readonly reached: boolean } | undefined;
   readonly #exchange: GatherExchange;
   readonly #address: SessionAddress;
   readonly #isPacked: boolean;
@@ -101,7 +103,7 @@ class RemoteSession {
   }
 
   close(): Promise<unknown> {
-    return this.#request({ do: 'close', invalid: this.invalid }, AbortSignal.timeout(CLEANUP_MS));
+    return this.#request({ do: 'close', invalid: this.invalid, ...this.verdict }, AbortSignal.timeout(CLEANUP_MS));
   }
 
   #wake(): void {

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, errorMessage } from '../../../../core/kernel/index.ts';
-import type { GatherTarget } from '../../../../platform/gather-types.ts';
+import type { GatherTargets } from '../../../../platform/gather-types.ts';
 import { takeBatch } from '../../partition/requests.ts';
 import { fromRuns, packOutcomes, UNPACKED_MAX } from './gather-packing.ts';
 import type { CallOutcome, PackedOutcome, SessionRequest } from './gather-wire.ts';
@@ -17,7 +17,7 @@ const LINGER_MS = 10;
 const EXPIRY_MS = 30_000;
 
 export class GatherSession {
-  readonly #targets: readonly GatherTarget[];
+  readonly #targets: GatherTargets;
   readonly #ended: AbortController;
   /** The calls in flight, by call number. */
   readonly #openCalls = new Map<number, AbortController>();
@@ -30,7 +30,7 @@ export class GatherSession {
   #wake: (() => void) | null = null;
 
   /** The session aborts `ended` when it closes. */
-  constructor(targets: readonly GatherTarget[], ended: AbortController) {
+  constructor(targets: GatherTargets, ended: AbortController) {
     this.#targets = targets;
     this.#ended = ended;
   }
@@ -40,6 +40,7 @@ export class GatherSession {
     if (request.do === 'read') return this.#outcomesAfter(request.after, request.isPacked === true);
     if (request.do === 'close') {
       for (const member of request.invalid ?? []) this.#targets[member]?.onInvalid?.();
+      if (request.reached !== undefined) this.#targets.onVerdict?.(request.reached);
       this.close();
     } else {
       for (const [i, member] of ('runs' in request ? fromRuns(request.runs) : request.calls).entries())

@@ -29,8 +29,8 @@ export type SessionRequest =
   | { readonly do: 'call'; readonly first: number; readonly runs: RunLengths; readonly aborts: readonly number[] }
   /** Long-polls for the outcomes after the first `after`. It answers as soon as there is one, or after a short timeout. */
   | { readonly do: 'read'; readonly after: number; readonly isPacked?: boolean }
-  /** `invalid` has the indexes of the members whose answers violate the caller's contract. */
-  | { readonly do: 'close'; readonly invalid?: readonly number[] };
+  /** `invalid` has the indexes of the members whose answers violate the caller's contract. `reached` is the verdict. */
+  | { readonly do: 'close'; readonly invalid?: readonly number[]; readonly reached?: boolean };
 
 export interface SessionAddress {
   readonly session: string;

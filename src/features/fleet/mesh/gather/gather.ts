@@ -44,7 +44,7 @@ export interface FleetGathersOptions {
   readonly findAway: Enrolment['findAway'];
   readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
-  readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
+  readonly cluster?: Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
 }
 
 export class FleetGathers {
@@ -223,7 +223,8 @@ export class FleetGathers {
       ...(capability !== undefined && { capability }),
     };
     const away = await this.#options.findAway(selection, choice === undefined ? listed : undefined);
-    return Object.assign(accounts.observeGather(request, targets, ended), { away });
+    const onVerdict = (reached: boolean): void => accounts.history.add({ operations: 1, reached: Number(reached) });
+    return Object.assign(accounts.observeGather(request, targets, ended), { away, ...(choice === undefined && { onVerdict }) });
   }
 
   async #targetsOnOtherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

@@ -193,7 +193,7 @@ export type CoordinatorEffect =
   | { readonly type: 'send-root'; readonly frame: Frame }
   /** The host sent something invalid. Its members are gone; close the connection. */
   | { readonly type: 'drop-host'; readonly host: string; readonly reason: string }
-  | { readonly type: 'result'; readonly result: ActResult }
+  | { readonly type: 'result'; readonly result: ActResult; readonly isNew?: boolean }
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
   | SurveyAnswer
   /** Replace the sector's record, and answer with one `sector-stored`. */

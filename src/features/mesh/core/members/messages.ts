@@ -221,7 +221,8 @@ export type RootToSector =
   | { readonly type: 'sizes'; readonly sizes: SectorSizes }
   | { readonly type: 'release'; readonly run: string }
   | { readonly type: 'outcomes'; readonly id: string; readonly members: readonly MemberResult[] }
-  | { readonly type: 'result'; readonly result: Omit<ActResult, 'members'> }
+  // `isNew` is set for one caller of an operation that has just ended, and not for those who repeat its key.
+  | { readonly type: 'result'; readonly result: Omit<ActResult, 'members'>; readonly isNew?: boolean }
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
   | SurveyRequest
   | (SurveyAnswer & { readonly isLast: boolean });

@@ -79,7 +79,7 @@ export class Requests {
     const members = this.#acts.get(id)?.members ?? [];
     if (message.type === 'outcomes') members.push(...message.members);
     else if (this.#acts.delete(id))
-      this.#emit(message.type === 'failed' ? message : { type: 'result', result: { ...message.result, members } });
+      this.#emit(message.type === 'failed' ? message : { ...message, result: { ...message.result, members } });
   }
 
   poll(now: number): void {

@@ -463,10 +463,12 @@ export class RootOperation {
   /** Sends the result to the callers whose request matches the stored one. The other callers get a conflict error. */
   #sendResult({ members, ...result }: ActResult): void {
     const { sectors } = this.#root;
+    let isNew = this.#write.records.result !== undefined;
     for (const [node, digest] of this.#callers) {
       if (digest !== this.#begin!.digest) continue;
       for (const part of chunks(members)) sectors.send(node, { type: 'outcomes', id: this.#id, members: part });
-      sectors.send(node, { type: 'result', result });
+      sectors.send(node, { type: 'result', result, isNew });
+      isNew = false;
       this.#callers.delete(node);
     }
     this.#fail('conflict', `The idempotency key ${this.#id} was already used with another action or payload.`);

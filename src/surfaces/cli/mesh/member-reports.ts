@@ -1,0 +1,28 @@
+/** `skein mesh kpis` and `skein mesh daily` for a running fleet. */
+import { createMeshClient } from '../../../features/fleet/client/connect.ts';
+import type { History } from '../../../features/fleet/mesh/history.ts';
+import { dailyChecks, meshKpis } from '../../../features/fleet/mesh/reports.ts';
+import { checklistLine, kpiLines } from '../../../features/mesh/kpis.ts';
+import { meshDocument } from '../../shared/documents.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import { plural } from '../../shared/terminal.ts';
+import { withFleet } from '../fleet/running-fleet.ts';
+import { meshLines } from './client.ts';
+
+export function printReport(report: 'kpis' | 'daily', flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const { name: fleet } = connection.fleet;
+    const history = (await connection.request({ op: 'mesh-2', do: 'history' })) as History;
+    const kpis = meshKpis(history);
+    const checks = report === 'daily' ? dailyChecks(history, await createMeshClient(connection).status()) : null;
+    const says = [
+      { text: `fleet ${fleet}: ${plural(kpis.operations, 'operation')} in 24 h`, tone: 'strong' } as const,
+      ...(checks ?? []).map(({ name, ok, detail }) => checklistLine(ok, `${name}: ${detail}`)),
+      ...kpiLines(kpis.rows).map(({ text }, index) => checklistLine(kpis.rows[index]!.met, text)),
+    ];
+    const reply = { ok: true, says, data: { ...kpis, ...(checks && { checks }) } };
+    emit(surface, json, { ...meshDocument(report, reply), fleet }, (style) => meshLines(reply, style));
+    return 0;
+  });
+}
