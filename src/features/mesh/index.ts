@@ -6,3 +6,4 @@ export { parseSentence, type Reading } from './natural-language/grammar.ts';
 export type { Call, Scope } from './natural-language/calls.ts';
 export type { ChangeCall, ReadCall, TARGETS_MAX, TOOLS, checkCalls, isChange } from './natural-language/calls.ts';
 export type { nearestCommands } from './natural-language/grammar.ts';
+export type { atMost, availabilityKpi, checklistLine, Kpi, kpiLines, outageKpi, percentKpi } from './kpis.ts';

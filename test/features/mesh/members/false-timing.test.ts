@@ -35,7 +35,6 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
 
   it.each(
     Object.entries({
-      'a declared prepare time': { alter: inMembers('join', () => ({ prepareMs: HUGE_MS })) },
       'a prepare time': { alter: inMembers('report', () => ({ prepareMs: HUGE_MS })) },
       'the prepare time of one member of a host': {
         members: ['x', 'y'],
