@@ -19,7 +19,7 @@ An entry point loads only what its capability needs. Each one but \`skein/shards
 |---|---|
 | \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
 | \`skein/client\` | The [client](#client) of the HTTP API, for any runtime with \`fetch\` |
-| \`skein/member\` | [Remote members](#remote-members) of a mesh, for any runtime with \`WebSocket\` |
+| \`skein/member\` | [Remote members](#remote-members) of a mesh, for any runtime with \`WebSocket\` or \`fetch\` |
 | \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |

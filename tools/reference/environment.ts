@@ -21,7 +21,7 @@ export const SECTIONS: readonly Section[] = [
       'Each takes precedence over [`skein.yaml`](skein-yaml.md), unless noted. [Flags](cli.md) take precedence over both.',
     variables: [
       ['SKEIN_AGENT', 'The agent to use when there is no `--agent`', 'none'],
-      ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', '10'],
+      ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', 'none for a task list, 10 for goals'],
       ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents; also read by `skein mesh up`', 'by cores and free memory'],
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
       ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],

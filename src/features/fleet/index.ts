@@ -45,11 +45,13 @@ export type {
   MeshTextMethods,
 } from './mesh/verb-types.ts';
 export { selectorNames } from './mesh/cascade.ts';
+export type { History } from './mesh/history.ts';
+export type { dailyChecks, meshKpis } from './mesh/reports.ts';
 export { joinMesh } from './mesh/members/join.ts';
 export { LINE_BYTES_MAX } from './mesh/members/lines.ts';
 export { findMemberSocket, listMemberFleets } from './mesh/members/socket.ts';
 export { fleetOfMemberToken } from './users/tokens.ts';
-export { isTokenId } from './keys/token-ids.ts';
+export { isFunctionId, isTokenId } from './keys/token-ids.ts';
 export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';

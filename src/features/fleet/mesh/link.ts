@@ -36,4 +36,5 @@ export interface MeshLink {
   storeSector(record: SectorRecord, entry: Json): Promise<void>;
   /** Whether the node may act at this instant. */
   hasLease(): boolean;
+  isRoot(): boolean;
 }

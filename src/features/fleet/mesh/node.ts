@@ -66,6 +66,8 @@ type SurveyMode = Partial<Omit<protocol.SurveyRequest, 'type' | 'query' | 'selec
 /** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
   readonly digest: string;
+  readonly request: protocol.ActRequest;
+  readonly startedAt: number;
   isCancelled: boolean;
   /** Receives the coordinator's answer. */
   answer?: PromiseWithResolvers<ActResult>;
@@ -223,7 +225,7 @@ export class MeshNode implements Sector {
       throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
     if (open !== undefined) return open.promise;
     if (this.#closedError !== null) throw this.#closedError;
-    const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, isCancelled: false };
+    const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, request, startedAt: Date.now(), isCancelled: false };
     this.#acts.set(id, act);
     this.#run(request, local, act).then(
       (result) => this.#endAct(id)?.resolve(result),
@@ -457,7 +459,9 @@ export class MeshNode implements Sector {
       case 'result': {
         const result = publicResult(effect.result, this.#options.link !== undefined);
         countResult(this.#options.telemetry, result);
-        return this.#acts.get(result.id)?.answer?.resolve(result);
+        const act = this.#acts.get(result.id);
+        if (effect.isNew === true && act?.isCancelled === false) this.spending.history.addAction(act, effect.result);
+        return act?.answer?.resolve(result);
       }
       case 'failed':
         return this.#acts.get(effect.id)?.answer?.reject(failureToError(effect.failure, effect.message));
@@ -479,6 +483,7 @@ export class MeshNode implements Sector {
           statements: this.keys.takeCommits(effect.id),
         });
       case 'tripped':
+        this.spending.history.add({ trips: effect.names.length });
         return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
       case 'store-sector':
         return void this.#storeSector(effect.record).then(

@@ -27,6 +27,7 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
       readonly trace?: TraceContext;
       readonly from?: string | undefined;
     }
+  | { readonly do: 'history' }
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   // `action` asks only for what a cascade of that action needs. An earlier release ignores it.

@@ -139,6 +139,7 @@ export class MeshService implements HandlerMesh {
       this.#admitting.get(incoming.id)?.abort(new CancelledError('the action was cancelled before it started'));
       return node.cancel(incoming.id);
     }
+    if (incoming.do === 'history') return accounts.history.read();
     if (incoming.do === 'begun') return node.hasBegun(incoming.id);
     const { request, local, trace, from } = incoming;
     const { id, action } = request;
@@ -212,7 +213,7 @@ export class MeshService implements HandlerMesh {
       this.#stopListening?.();
       const node = await this.#node?.catch(() => null);
       await waitAtMost(ABORT_MS, (await node?.close())?.aborted);
-      await (await this.#accounts)?.written();
+      await (await this.#accounts)?.close();
       await (await this.#registry?.catch(() => null))?.close();
     })());
   }
@@ -301,6 +302,7 @@ export class MeshService implements HandlerMesh {
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();
+      accounts.history.watch(async () => (options.link?.isRoot() === false ? null : node.status(false)));
       return node;
     } catch (error) {
       await node.close();

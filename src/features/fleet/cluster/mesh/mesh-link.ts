@@ -79,6 +79,10 @@ export class ClusterMeshLink implements MeshLink {
     return (this.#starting = this.#start(handlers));
   }
 
+  isRoot(): boolean {
+    return this.#root?.isRunning === true;
+  }
+
   hasLease(): boolean {
     return this.#node.hasLease;
   }

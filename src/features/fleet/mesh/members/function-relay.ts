@@ -86,7 +86,7 @@ export class FunctionRelay implements RemotePeer {
   #path(): RemotePath {
     const { delayMs } = oneWayDelays(this.#roundTripsMs);
     const slowDelayMs = Math.max(...this.#roundTripsMs) + JITTER_MS;
-    return { delayMs, slowDelayMs, offsetMs: this.#offsetMs, boundMs: this.#roundTripsMs.at(-1)! };
+    return { delayMs, slowDelayMs, offsetMs: this.#offsetMs, boundMs: this.#roundTripsMs.at(-1)!, isMeasured: true };
   }
 
   #receive(line: NodeLine): void {

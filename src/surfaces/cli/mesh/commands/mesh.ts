@@ -107,6 +107,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     }
     case 'daily':
     case 'kpis':
+      if ((await memberCommandsIfFleet(flags, surface)) === null) return askMesh({ verb: action }, flags, surface);
+      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, `skein mesh ${action}`);
+      return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
     case 'conflicts': {
