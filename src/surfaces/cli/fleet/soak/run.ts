@@ -137,7 +137,8 @@ class Soak {
           detail: `${UNACCEPTED_MAX} inputs were waiting to be accepted: the fleet cannot keep up with ${rate} a second`,
         };
       const inputAt = tracker.counts.sent / rate;
-      const killAt = this.#kills < kills ? (seconds * (this.#kills + 1)) / (3 * kills) : Infinity;
+      // A kill directly follows an input. At a low rate it would otherwise find the fleet idle.
+      const killAt = this.#kills < kills ? Math.floor((rate * seconds * (this.#kills + 1)) / (3 * kills)) / rate : Infinity;
       const sampleAt = (seconds * (this.#samples.length + 1)) / samples;
       const next = Math.min(inputAt, killAt, sampleAt);
       const waitMs = origin + 1000 * next - performance.now();
