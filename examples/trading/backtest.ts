@@ -1,10 +1,9 @@
 /** Runs the desk over recorded prices, with the drills, and collects what it published. An interrupted backtest continues. */
 import { join } from 'node:path';
 import type { FleetEvent, FlowStatus, RunningFleet } from 'skein/fleet';
-import { type FlowReplayed, replayFlow } from 'skein/testing';
+import type { FlowReplayed } from 'skein/testing';
 import type { Account } from './account.ts';
 import type { Archive } from './agents/compliance.ts';
-import { portfolio } from './agents/portfolio.ts';
 import { Execution, Session, Statement, Valuation } from './contracts.ts';
 import { finishInterruptedDrill, type HaltDrill, pullKillSwitch, retryArchive, sendRogueOrder } from './drills.ts';
 import { fileArchive, tradingDesk } from './fleet.ts';
@@ -31,6 +30,7 @@ export interface Backtest extends Published {
 
 /** Sessions that are sent at once. The halt comes while one such batch is being worked on. */
 const BATCH = 250;
+const PROGRESS_SESSIONS = 1_000;
 
 export async function runBacktest(
   sessions: readonly Session[],
@@ -41,7 +41,13 @@ export async function runBacktest(
   const archive = unreliable(fileArchive(join(directory, 'archive.jsonl')));
   const definition = tradingDesk({ venue, archive, seed });
   const waiting = new EventTarget();
-  const onEvent = ({ kind }: FleetEvent): void => void waiting.dispatchEvent(new Event(kind));
+  let progress = 0;
+  const onEvent = (event: FleetEvent): void => {
+    waiting.dispatchEvent(new Event(event.kind));
+    if (event.kind !== 'completed' || event.agent !== 'portfolio') return;
+    progress += 1;
+    if (progress % PROGRESS_SESSIONS === 0) say(`Traded ${progress} of ${sessions.length} sessions.`);
+  };
   const desk = await definition.open({ home, onEvent });
 
   async function trade(): Promise<Omit<Backtest, 'replay' | 'cautious'>> {
@@ -60,6 +66,7 @@ export async function runBacktest(
     waiting.dispatchEvent(new Event('approval')); // for a request from before a crash
 
     const done = (await readOutputs(desk)).valuations.length;
+    progress = done;
     if (done > 0) say(`Continuing after ${done} sessions.`);
     const middle = Math.max(done, Math.floor(sessions.length / 2));
     await send(desk, sessions.slice(done, middle));
@@ -82,7 +89,8 @@ export async function runBacktest(
   } finally {
     await desk.close();
   }
-  const cautious = await replayFlow({ home, name: definition.name, agents: [portfolio({ alpha: 1, beta: 25, gamma: 1 })] });
+  say('Replaying the recorded messages.');
+  const cautious = await tradingDesk({ venue, archive, seed, riskAversion: 25 }).replay({ home, agent: 'portfolio' });
   return { ...traded, replay: await definition.replay({ home }), cautious };
 }
 

@@ -41,6 +41,11 @@ const views = Type.Object({ date, views: Type.Array(view) });
 export const Signals = defineContract('desk.event.signals.v1', views);
 /** The signals after the risk rules, which can only turn `long` off. */
 export const Targets = defineContract('desk.event.targets.v1', views);
+/** The targets, with the fraction of the Kelly size that the portfolio is to hold. */
+export const TunedTargets = defineContract(
+  'desk.event.tuned-targets.v1',
+  Type.Object({ ...views.properties, kelly: Type.Number({ minimum: 0, maximum: 1 }) }),
+);
 
 const order = Type.Object({
   /** The same for every attempt, also after a crash. */
@@ -107,7 +112,16 @@ export const Valuation = defineContract(
     positions: Type.Array(Type.Object({ symbol: instrument, size: decimal, price })),
     /** How many of the orders decided on this close were cut down by a limit. */
     trimmed: Type.Integer(),
+    /** The Kelly fraction that sized them. */
+    kelly: Type.Optional(Type.Number()),
   }),
+);
+
+/** The books while no order is open. The call fails if the venue's account differs. */
+export const Reconciliation = defineContract(
+  'desk.intent.reconcile.v1',
+  Type.Object({ date, cash: decimal, positions: Type.Array(Type.Object({ symbol: instrument, size: decimal, pricedOn: date })) }),
+  { result: Type.Null() },
 );
 
 const finding = Type.Object({ date, severity: Type.Enum(['notice', 'warning']), text: Type.String() });

@@ -5,7 +5,9 @@ import { fleet, type FleetDefinition } from 'skein/fleet';
 import { type Archive, compliance } from './agents/compliance.ts';
 import { execution } from './agents/execution.ts';
 import { hedger, Hedging } from './agents/hedger.ts';
+import { housekeeping } from './agents/housekeeping.ts';
 import { marketData } from './agents/market-data.ts';
+import { optimizer } from './agents/optimizer.ts';
 import { orderRouter } from './agents/order.ts';
 import { policyGuard } from './agents/policy-guard.ts';
 import { portfolio } from './agents/portfolio.ts';
@@ -20,6 +22,8 @@ export interface DeskOptions {
   readonly venue: Venue;
   readonly archive: Archive;
   readonly seed: string;
+  /** The weight β of variance in the portfolio's utility. Default: 1. */
+  readonly riskAversion?: number;
   /** Leaves out the rule that waits for a person. */
   readonly unattended?: boolean;
   /** Kafka brokers, as `host:port`, from whose topic `prices` the desk takes its sessions. */
@@ -28,7 +32,14 @@ export interface DeskOptions {
 
 export const DEFAULT_SEED = 'a quiet day';
 
-export function tradingDesk({ venue, archive, seed, unattended = false, brokers }: DeskOptions): FleetDefinition {
+export function tradingDesk({
+  venue,
+  archive,
+  seed,
+  riskAversion = 1,
+  unattended = false,
+  brokers,
+}: DeskOptions): FleetDefinition {
   const rules = unattended ? ['limits'] : ['limits', 'approval'];
   const policy = rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n');
   return fleet({
@@ -37,19 +48,22 @@ export function tradingDesk({ venue, archive, seed, unattended = false, brokers 
       marketData,
       signal,
       risk,
-      portfolio({ alpha: 1, beta: 1, gamma: 1 }),
+      optimizer,
+      portfolio({ alpha: 1, beta: riskAversion, gamma: 1 }),
       policyGuard(policy),
       orderRouter(seed),
       execution(venue),
       hedger,
       compliance(archive),
       reporter,
+      housekeeping(venue),
     ],
     sources: brokers === undefined ? [] : [{ contract: Session, kafka: { brokers }, topic: 'prices' }],
     outputs: [Execution, Valuation],
     policy,
     flags: [SelloffExit, Hedging],
     slo: { p95: 60_000, until: Valuation },
+    strictReplay: true,
     keepOutputs: 1_000_000,
   });
 }

@@ -30,13 +30,16 @@ try {
   process.exitCode = error instanceof InputError ? error.exitCode : 1;
 }
 
-async function backtest(prices: Prices, { out, seed, json }: Options): Promise<void> {
+async function backtest(prices: Prices, { out, seed, json, quiet }: Options): Promise<void> {
   const { sessions, symbols } = prices;
   const directory = claimDirectory(out, createHash('sha256').update(JSON.stringify({ seed, sessions })).digest('hex'));
-  const say = (line: string): void => void (json || console.log(line));
+  const print = json ? console.error : console.log;
+  const say = (line: string): void => void (quiet || print(line));
   say(
     `Trading ${symbols.join(', ')} over ${sessions.length} sessions, from ${sessions[0]?.date} to ${sessions.at(-1)?.date}, in ${directory}`,
   );
+  say('Watch a rogue order, an archive outage, lost responses and the kill switch hit the desk.');
+  say("Notice that no order is doubled, and that the books still equal the venue's account to the cent.\n");
   const result = await runBacktest(sessions, { directory, seed, say });
   if (result.valuations.length !== sessions.length)
     throw new InputError(
@@ -46,10 +49,10 @@ async function backtest(prices: Prices, { out, seed, json }: Options): Promise<v
   const report = join(directory, 'report.html');
   writeFileSync(report, renderReport(prices, analysis, seed));
   const summary = summarize(prices, result, analysis, { seed, report });
-  say(
-    `\n${formatSummary(summary, analysis)}\n\nReport:       ${report}\nPost-mortem:  skein postmortem --home ${join(directory, '.skein')}`,
-  );
-  if (json) console.log(JSON.stringify(summary, null, 2));
+  // Wait for the write, so that the text follows the document when both go to one pipe.
+  if (json) await new Promise((written) => process.stdout.write(`${JSON.stringify(summary, null, 2)}\n`, written));
+  say(`\nReport:       ${report}\nPost-mortem:  skein postmortem --home ${join(directory, '.skein')}\n`);
+  say(formatSummary(summary, analysis));
   process.exitCode = checksOf(summary).every(([, holds]) => holds) ? 0 : 1;
 }
 

@@ -22,7 +22,7 @@ Backtests the trading desk on the paper venue, and writes an HTML report.
                        An interrupted backtest continues there
   --sessions           Only print the prices as they were read, one JSON line per session
   --send               Only send the sessions to a desk that runs under \`skein up\`
-  --json               Print JSON, as when the output is piped`;
+  --json               Print only JSON. Piped output is JSON too, with the text on standard error`;
 
 const text = { type: 'string' } as const;
 const list = { type: 'string', multiple: true } as const;
@@ -48,6 +48,8 @@ export interface Options {
   readonly prices: PriceOptions;
   readonly out: string | undefined;
   readonly json: boolean;
+  /** Leaves out the text that otherwise accompanies JSON on standard error. */
+  readonly quiet: boolean;
 }
 
 export function parseOptions(args: readonly string[]): Options {
@@ -69,6 +71,7 @@ export function parseOptions(args: readonly string[]): Options {
     },
     out: values.out,
     json: values.json || !process.stdout.isTTY,
+    quiet: values.json,
   };
 }
 

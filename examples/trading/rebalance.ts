@@ -8,8 +8,11 @@ import { COMMISSION, HALF_SPREAD } from './paper-venue.ts';
 /** The policy denies a larger purchase, whatever this code computes. */
 export const PURCHASE_MAX = 2_000_000;
 
+export const DEFAULT_KELLY = 0.5;
+const INVESTED_MAX = 0.98;
+
 /** Sizes are shares of the equity. Whatever it learns, the portfolio never borrows and never sells short. */
-export const sizer = kellySizer({ min: 0, max: 0.98, fraction: 0.5, halfLife: 500 });
+export const sizer = kellySizer({ min: 0, max: INVESTED_MAX, fraction: DEFAULT_KELLY, halfLife: 500 });
 
 const HORIZON_SESSIONS = 20;
 /** A position may grow past its bound by this factor before it has to be cut. */
@@ -29,19 +32,29 @@ export interface Holdings {
   readonly equity: number;
   /** How many symbols share the equity. */
   readonly symbols: number;
+  /** The fraction of the Kelly size to hold. */
+  readonly kelly?: number;
+}
+
+/** The share of the equity to hold in one symbol. No Kelly fraction takes it past the bound. */
+export function targetShare(
+  learned: typeof sizer.initial,
+  { long, symbols, kelly }: { readonly long: boolean; readonly symbols: number; readonly kelly: number },
+): ReturnType<typeof sizer.size> {
+  return sizer.size(learned, { capital: kelly / DEFAULT_KELLY / symbols, max: long ? INVESTED_MAX / symbols : 0 });
 }
 
 /** The trade that takes one symbol to its target, or null if it is there. */
 export function proposeTrade(
   { bar, long, volatility }: View,
   learned: typeof sizer.initial,
-  { account, equity, symbols }: Holdings,
+  { account, equity, symbols, kelly = DEFAULT_KELLY }: Holdings,
   weights: UtilityWeights,
 ): Trade | null {
-  const bound = 0.98 / symbols;
+  const bound = INVESTED_MAX / symbols;
   const held = sizeOf(account, bar.symbol);
   const current = (Number(held) * bar.close) / equity;
-  const { size: target, wanted: unbounded } = sizer.size(learned, { capital: 1 / symbols, max: long ? bound : 0 });
+  const { size: target, wanted: unbounded } = targetShare(learned, { long, symbols, kelly });
   if (target === 0 ? held === '0' : Math.abs(target - current) < TRADE_MIN * bound) return null;
   const offers = [current, target].map((share) => ({
     share,

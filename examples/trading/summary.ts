@@ -6,7 +6,7 @@ import { toDecimal } from './decimal.ts';
 import { isHedge, underlying } from './hedge.ts';
 import type { Prices } from './prices.ts';
 import type { Analysis, Curve } from './report/analysis.ts';
-import { formatNumber, performanceTable, verdict } from './report/figures.ts';
+import { formatNumber, formatPercent, performanceTable, verdict } from './report/figures.ts';
 import { drawdownsOf } from './statistics.ts';
 
 export type Summary = ReturnType<typeof summarize>;
@@ -31,6 +31,10 @@ export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis
     equal: isDeepStrictEqual(books, venue),
     fills: analysis.slippage.all.fills,
     hedge_fills: executions.filter(({ symbol, status }) => isHedge(symbol) && status !== 'rejected').length,
+    reconciliations: backtest.status.agents.find(({ name }) => name === 'housekeeping')!.done,
+    kelly_changes: valuations
+      .filter(({ kelly }, index) => index > 0 && kelly !== valuations[index - 1]!.kelly)
+      .map(({ date, kelly }) => ({ date, kelly })),
     statements: backtest.statements,
     orders: {
       trimmed: valuations.reduce((sum, { trimmed }) => sum + trimmed, 0),
@@ -87,11 +91,15 @@ export function formatSummary(summary: Summary, analysis: Analysis): string {
       ([name = '', ...cells]) => name.padEnd(18) + cells.map((cell) => cell.padStart(15)).join(''),
     ),
     '',
-    verdict(analysis),
     `${fills} fills, ${summary.hedge_fills} of them hedges, with a mean slippage of ${formatNumber(meanBps, 1)} basis points.`,
+    `Changes of the Kelly fraction by the optimizer: ${summary.kelly_changes.length}.`,
+    `Months in which housekeeping found the books correct: ${summary.reconciliations}.`,
     `A more risk-averse portfolio would have decided differently in ${summary.changed_portfolio.differing} sessions.`,
     '',
     ...checksOf(summary).map(([claim, holds]) => `${holds ? 'ok    ' : 'FAILED'}  ${claim}`),
+    '',
+    verdict(analysis),
+    `Total return: ${formatPercent(summary.strategy.totalReturn)}, against ${formatPercent(summary.buy_and_hold.totalReturn)} for buy and hold.`,
   ].join('\n');
 }
 

@@ -1,4 +1,4 @@
-/** The only agent that talks to the venue. */
+/** The only agent that places orders at the venue. A repeated request has the same id, so each order is placed once. */
 import { agent, type Agent } from 'skein/fleet';
 import { Execution, RoutedOrder } from '../contracts.ts';
 import { slippageBps } from '../statistics.ts';

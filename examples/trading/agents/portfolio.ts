@@ -2,13 +2,14 @@
 import { agent, type Agent, MessageFailedError } from 'skein/fleet';
 import type { UtilityWeights } from 'skein/decide';
 import { type Account, afterTrade, OPENING_ACCOUNT, sizeOf } from '../account.ts';
-import { Exposure, Order, Targets, type Ticket, Valuation, type View } from '../contracts.ts';
+import { Exposure, Order, Reconciliation, type Ticket, TunedTargets, Valuation, type View } from '../contracts.ts';
 import { HEDGE_SUFFIX, underlying } from '../hedge.ts';
 import { planTrades, proposeTrade, sizer } from '../rebalance.ts';
 
 interface Track {
   readonly symbol: string;
   readonly close: number;
+  readonly pricedOn: string;
   readonly volatility: number;
   readonly long: boolean;
   readonly traded: boolean;
@@ -31,8 +32,8 @@ const HEDGE_REVIEW_SESSIONS = 5;
 export function portfolio(weights: UtilityWeights): Agent {
   return agent(
     'portfolio',
-    { inputs: [Targets], outputs: [Valuation], order: 'all', state: initial },
-    async ({ date, views }, ctx) => {
+    { inputs: [TunedTargets], outputs: [Valuation], order: 'all', state: initial },
+    async ({ date, views, kelly }, ctx) => {
       const { decidedOn, pending, sessions } = ctx.state;
       const tracks = new Map(ctx.state.tracks.map((track) => [track.symbol, track]));
       let { account } = ctx.state;
@@ -62,14 +63,27 @@ export function portfolio(weights: UtilityWeights): Agent {
         }
       }
 
-      for (const view of views) tracks.set(view.bar.symbol, observe(tracks.get(view.bar.symbol), view));
+      for (const view of views) tracks.set(view.bar.symbol, observe(tracks.get(view.bar.symbol), view, date));
+      if (date.slice(0, 7) !== decidedOn.slice(0, 7)) {
+        const held = account.positions.map(({ symbol, size }) => ({
+          symbol,
+          size,
+          pricedOn: tracks.get(underlying(symbol))!.pricedOn,
+        }));
+        try {
+          // The portfolio waits, so that no order changes the venue's account during the comparison.
+          await ctx.call(Reconciliation, { date, cash: account.cash, positions: held });
+        } catch (error) {
+          if (!(error instanceof MessageFailedError)) throw error;
+        }
+      }
       const positions = account.positions.map(({ symbol, size }) => ({
         symbol,
         size,
         price: tracks.get(underlying(symbol))!.close,
       }));
       const equity = positions.reduce((sum, { size, price }) => sum + Number(size) * price, Number(account.cash));
-      const holdings = { account, equity, symbols: tracks.size };
+      const holdings = { account, equity, symbols: tracks.size, kelly };
       const proposed = views.flatMap((view) => proposeTrade(view, tracks.get(view.bar.symbol)!.learned, holdings, weights) ?? []);
       const next = planTrades(proposed, Number(account.cash));
       const exposed = [...tracks.values()].flatMap((track) => exposure(track, account, next) ?? []);
@@ -83,7 +97,8 @@ export function portfolio(weights: UtilityWeights): Agent {
         pending: [...next, ...hedges],
         sessions: sessions + 1,
       });
-      ctx.emit(Valuation, { date, equity, cash: account.cash, positions, trimmed: next.filter(({ trimmed }) => trimmed).length });
+      const trimmed = next.filter((trade) => trade.trimmed).length;
+      ctx.emit(Valuation, { date, equity, cash: account.cash, positions, trimmed, kelly });
     },
   );
 }
@@ -96,7 +111,8 @@ function exposure({ symbol, close, volatility }: Track, account: Account, planne
 }
 
 /** The sizer learns from the returns that followed a long signal. */
-function observe(before: Track | undefined, { bar: { symbol, close }, long, change, volatility }: View): Track {
-  if (before === undefined) return { symbol, close, volatility, long, traded: false, learned: sizer.initial };
-  return { ...before, close, volatility, long, learned: before.long ? sizer.learn(before.learned, change) : before.learned };
+function observe(before: Track | undefined, { bar: { symbol, close }, long, change, volatility }: View, pricedOn: string): Track {
+  if (before === undefined) return { symbol, close, pricedOn, volatility, long, traded: false, learned: sizer.initial };
+  const learned = before.long ? sizer.learn(before.learned, change) : before.learned;
+  return { ...before, close, pricedOn, volatility, long, learned };
 }
