@@ -1,4 +1,4 @@
-/** `npm run generate`: regenerates `schema/` and the generated pages of `docs/reference/`. */
+/** `npm run generate`: regenerates `schema/`, the generated pages of `docs/reference/` and those of the trading agents. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

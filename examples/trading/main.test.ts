@@ -30,12 +30,20 @@ function copy() {
   return project;
 }
 
-let project, whole;
+let project, whole, narration;
 const placed = (out) => jsonLines(project.read(`${out}/venue.jsonl`)).filter(({ report }) => report !== null);
 beforeAll(async () => {
   project = copy();
-  whole = await documentOf(project, "node main.ts 'a windy day' --prices prices.csv --out whole");
+  const { code, stdout, stderr } = await project.run("node main.ts 'a windy day' --prices prices.csv --out whole");
+  if (code !== 0) throw new Error(stdout + stderr);
+  whole = JSON.parse(stdout);
+  narration = stderr;
 }, 180_000);
+
+it('ends with its figure and warns of nothing, also when piped', () => {
+  expect(narration.trim().split('\n').at(-1)).toContain(`Total return: ${(100 * whole.strategy.totalReturn).toFixed(2)}%`);
+  expect(narration).not.toContain('SkeinWarning');
+});
 
 it('reconciles with the venue after a denial, an approval, a dead letter and a halt', async () => {
   expect(whole.books).toEqual(whole.venue);
@@ -53,8 +61,9 @@ it('reconciles with the venue after a denial, an approval, a dead letter and a h
   expect(impact).toMatchObject({ denial: { count: 1 }, approval: { count: 1 }, halt: { count: 1 } });
 });
 
-it('runs all ten stages, hedges at the venue and reports each month', () => {
-  expect(whole.agents.filter(({ done }) => done > 0)).toHaveLength(10);
+it('runs all twelve agents, hedges at the venue, and reconciles and reports each month', () => {
+  expect(whole.agents.filter(({ done }) => done > 0)).toHaveLength(12);
+  expect(whole.reconciliations).toBe(6);
   const hedges = placed('whole').filter(({ order, report }) => order.symbol === `${SYMBOL}:hedge` && report.size !== '0');
   expect(hedges).toHaveLength(whole.hedge_fills);
   expect([...new Set(hedges.map(({ order }) => order.side))]).toEqual(['SELL', 'BUY']);

@@ -5,6 +5,7 @@ import { environmentPage } from './environment.ts';
 import { httpRoutesPage } from './http-routes.ts';
 import { metricsPage } from './metrics.ts';
 import { skeinYamlPage } from './skein-yaml.ts';
+import { tradingAgentPages } from './trading-agents.ts';
 
 export function generatedFiles(): Record<string, string> {
   return {
@@ -14,5 +15,6 @@ export function generatedFiles(): Record<string, string> {
     'docs/reference/environment.md': environmentPage(),
     'docs/reference/http-routes.md': httpRoutesPage(),
     'docs/reference/metrics.md': metricsPage(),
+    ...tradingAgentPages(),
   };
 }
