@@ -15,42 +15,51 @@ import type { Target } from './targets.ts';
 
 const RESTART_MS = 2_000; // how long to wait for a stopped fleet, so that a reload of `skein up --watch` does not fail a request
 const RECONNECT_MS = 5_000;
+const FLEET_NAME = /^[a-z0-9-]{1,100}$/;
 
 /**
  * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. A failure of the cluster becomes a
  * `ProblemError`, which the CLI shows to the user.
- *
- * `target.reach` says what the command needs: only the state `directory`, a cluster's whole `database`, or one `fleet`. Without a
- * cluster, the state directory is always used.
+ * Without a cluster, the state directory is always used.
  */
 export async function withDeployment<T>(
   location: Location,
   target: Target,
   use: (deployment: Deployment) => T | Promise<T>,
 ): Promise<T> {
-  const { reach, subject } = target;
-  // To reach the database, use any fleet that has a node in this state directory, since they all share one.
-  const fleet = (reach === 'database' ? fleetsWithNode(location)[0] : target.fleet) ?? null;
-  const address = reach === 'directory' ? null : findCluster(location, fleet);
-  if (address === null) {
-    if (reach === 'fleet' && target.requiresCluster === true)
-      throw failure('usage', `this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet');
-    if (target.withoutRuns === true) return use(directoryDeployment(location, unwrap(locateHome(location))));
-    const runs = unwrap(await openDirectory(location, namesRun(subject)));
-    return use(directoryDeployment(location, runs.home, { runs }));
-  }
+  const address = clusterOfTarget(location, target);
+  if (address === null) return use(await openLocal(location, target));
   const deployment = await openPostgres(location, address);
   let isConnected = false;
   try {
-    if (reach === 'fleet') isConnected = Boolean(await deployment.link());
+    if (target.reach === 'fleet') isConnected = Boolean(await deployment.link());
     return await use(deployment);
   } catch (error) {
-    if (!(error instanceof SkeinError)) throw error;
-    if (error.code === 'invalid-option') throw failure('usage', error.message, reach === 'fleet' ? '' : 'skein doctor');
-    throw isConnected ? failure('refused', error.message, '') : failure('missing', error.message, 'skein doctor');
+    throw error instanceof SkeinError ? clusterProblem(error, target, isConnected) : error;
   } finally {
     await deployment.close();
   }
+}
+
+function clusterOfTarget(location: Location, { reach, fleet }: Target): ConnectClusterOptions | null {
+  if (reach === 'directory') return null;
+  if (reach === 'fleet') return findCluster(location, fleet ?? null);
+  // Any fleet that has a node in this state directory leads to the database, since they all share one.
+  return findCluster(location, fleetsWithNode(location)[0] ?? null);
+}
+
+async function openLocal(location: Location, target: Target): Promise<DirectoryDeployment> {
+  const { reach, subject, fleet = null } = target;
+  if (reach === 'fleet' && target.requiresCluster === true)
+    throw failure('usage', `this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet');
+  if (target.withoutRuns === true) return directoryDeployment(location, unwrap(locateHome(location)));
+  const runs = unwrap(await openDirectory(location, namesRun(subject)));
+  return directoryDeployment(location, runs.home, { runs });
+}
+
+function clusterProblem({ code, message }: SkeinError, { reach }: Target, isConnected: boolean): Error {
+  if (code === 'invalid-option') return failure('usage', message, reach === 'fleet' ? '' : 'skein doctor');
+  return isConnected ? failure('refused', message, '') : failure('missing', message, 'skein doctor');
 }
 
 /**
@@ -62,7 +71,7 @@ export class Deployments {
   readonly #home: string;
   readonly #resources = new Resources();
   readonly #localConnections = new Map<string, FleetConnection>();
-  readonly #lookups = new Map<string, Promise<FleetConnection | null>>();
+  readonly #pendingLookups = new Map<string, Promise<FleetConnection | null>>();
 
   constructor(location: Location & { readonly home: string }) {
     this.location = location;
@@ -88,8 +97,8 @@ export class Deployments {
 
   /** Opens the named fleet of the cluster or, if no name is given, any of its fleets. Returns null if there is no such fleet. */
   async cluster(fleet?: string): Promise<PostgresDeployment | null> {
-    const known = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
-    if (known !== undefined) return known;
+    const cached = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
+    if (cached !== undefined) return cached;
     const address = await this.#clusterAddress(fleet);
     if (address === null) return null;
     return this.#resources.get(`cluster ${address.fleet}`, async () => {
@@ -112,7 +121,10 @@ export class Deployments {
    * other visits.
    */
   async visit(visit: (deployment: Deployment) => Promise<void>, onError: (place: string, error: unknown) => void): Promise<void> {
-    const reportClusterError = (error: unknown): never[] => (onError('the cluster', error), []);
+    const reportClusterError = (error: unknown): never[] => {
+      onError('the cluster', error);
+      return [];
+    };
     const fleets = await this.clusterFleets().catch(reportClusterError);
     await Promise.all([
       ...fleets.map((name) => this.forFleet(name).then(visit).catch(reportClusterError)),
@@ -125,17 +137,22 @@ export class Deployments {
    * stopped.
    */
   async running(name: string): Promise<FleetConnection> {
-    const known = this.#localConnections.get(name);
-    // A node's commands outlive its fleet, so a node is asked each time whether it still serves.
-    if (known?.isCurrent() === true && known.fleet.node === undefined) return known;
+    const cached = this.#localConnections.get(name);
+    // A cluster node may keep answering after its fleet has stopped, so it is looked up each time.
+    const isEmbeddedInThisProcess = cached?.isCurrent() === true && cached.fleet.node === undefined;
+    if (isEmbeddedInThisProcess) return cached;
     const notFoundError = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
-    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw notFoundError();
-    const localConnection = await this.#lookUp(name);
+    if (!FLEET_NAME.test(name)) throw notFoundError();
+    const localConnection = await this.#findRunningLocally(name);
     if (localConnection !== null) return localConnection;
-    const [address, fleets] = await Promise.all([this.#clusterAddress(name), import('../features/fleet/index.ts')]);
-    if (address !== null)
-      return (await this.#resources.get(`nodes ${name}`, () => fleets.connectToNodes(address, 0, RECONNECT_MS))).connection;
-    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw notFoundError();
+    const address = await this.#clusterAddress(name);
+    const { connectToNodes, partitionDirectory } = await import('../features/fleet/index.ts');
+    if (address !== null) {
+      const nodes = await this.#resources.get(`nodes ${name}`, () => connectToNodes(address, 0, RECONNECT_MS));
+      return nodes.connection;
+    }
+    const hasLocalStore = existsSync(partitionDirectory(this.#home, name, 0));
+    if (!hasLocalStore) throw notFoundError();
     return this.#connectLocally(name, RESTART_MS);
   }
 
@@ -143,14 +160,14 @@ export class Deployments {
     return this.#resources.close();
   }
 
-  /** Looks for a fleet that runs locally. Concurrent requests share one lookup, because each costs a round trip to the fleet. */
-  #lookUp(name: string): Promise<FleetConnection | null> {
+  /** Concurrent requests share one lookup, because each costs a round trip to the fleet. */
+  #findRunningLocally(name: string): Promise<FleetConnection | null> {
     const lookup =
-      this.#lookups.get(name) ??
+      this.#pendingLookups.get(name) ??
       this.#connectLocally(name, 0)
         .catch(() => null)
-        .finally(() => this.#lookups.delete(name));
-    this.#lookups.set(name, lookup);
+        .finally(() => this.#pendingLookups.delete(name));
+    this.#pendingLookups.set(name, lookup);
     return lookup;
   }
 
@@ -162,16 +179,20 @@ export class Deployments {
     // The module is kept, because each `import()` runs the resolve hooks that `skein up` installs.
     const { connectInHome } = await this.#resources.get('client', () => import('../features/fleet/client/connection.ts'));
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
-    const known = this.#localConnections.get(name);
-    const isStale = known?.isDirect !== found.isDirect || known.isCurrent() !== found.isCurrent();
-    if (isStale || JSON.stringify(known.fleet) !== JSON.stringify(found.fleet)) this.#localConnections.set(name, found);
-    return this.#localConnections.get(name)!;
+    const cached = this.#localConnections.get(name);
+    if (cached !== undefined && isEquivalent(cached, found)) return cached;
+    this.#localConnections.set(name, found);
+    return found;
   }
 
   async #clusterAddress(wanted: string | undefined): Promise<ConnectClusterOptions | null> {
     const fleet = (await this.clusterFleets()).find((name) => wanted === undefined || name === wanted);
     return fleet === undefined ? null : findCluster(this.location, fleet);
   }
+}
+
+function isEquivalent(a: FleetConnection, b: FleetConnection): boolean {
+  return a.isDirect === b.isDirect && a.isCurrent() === b.isCurrent() && JSON.stringify(a.fleet) === JSON.stringify(b.fleet);
 }
 
 async function openPostgres(location: Location, address: ConnectClusterOptions): Promise<PostgresDeployment> {

@@ -9,7 +9,7 @@ import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { findInherited } from './decisions.ts';
 import { isUnchecked, PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
-import { restoreTests, workToContinue } from './stored-work.ts';
+import { restoreReproductionFiles, workToContinue } from './stored-work.ts';
 import type { CurrentRun, Note, TaskCall } from './task-call.ts';
 import { runTaskId, type TaskState, taskText, withNewRun } from './task-state.ts';
 import { hasWorkLeft, isInterrupted } from './verdict.ts';
@@ -49,7 +49,7 @@ export async function nextSession(
   const mustSend = hasUnsentReply(call);
   const { run, view } = currentRun;
   // A crash may have come between the start of the run and the copying of its tests.
-  if (call.state.verdict === null) await restoreTests(call.workplace.places, call.state, run);
+  if (call.state.verdict === null) await restoreReproductionFiles(call.workplace.places, call.state, run);
   const send: RunSession = {
     start: async (limits) => {
       await call.save({ ...call.state, merging: undefined });
@@ -191,7 +191,7 @@ async function startRun(
   );
   // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
   if (mergesInto !== undefined) live.drain();
-  await restoreTests(places, state, live.run).catch(async (error: unknown) => {
+  await restoreReproductionFiles(places, state, live.run).catch(async (error: unknown) => {
     live.kill();
     await live.ended;
     throw error;

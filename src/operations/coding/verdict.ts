@@ -6,7 +6,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { completionText } from '../../core/protocol/runs/completion.ts';
 import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
-import { earlierRounds } from './stored-work.ts';
+import { roundsOfEarlierRuns } from './stored-work.ts';
 import { newState, type TaskState, totalCost } from './task-state.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
@@ -45,7 +45,7 @@ export function buildVerdict(
   // A merge that nobody had to edit does not show that the work is complete.
   const landed = tasks.filter((one) => one.state === 'landed');
   const last = landed.findLast((each) => each.merge === undefined || each.evidence !== undefined) ?? landed.at(-1);
-  const earlier = earlierRounds(stored);
+  const earlier = roundsOfEarlierRuns(stored);
   // The summary differs from the last round once a person has rewritten the branch.
   const before = earlier.at(-1)?.completion === stored.summary?.completion ? earlier.at(-1)?.evidence : undefined;
   const evidence = state === 'held' ? task.evidence : (last?.evidence ?? before);

@@ -1,4 +1,7 @@
-/** Loads the application's model SDKs, and has a model extract facts. Import each name from its file. */
+/**
+ * Loads the model SDKs that the application has installed, and asks a model for the facts in a conversation. Functions are listed
+ * as types, so that this index loads no code: import each from its own file.
+ */
 export type { sdk } from './ai-sdk.ts';
 export type { ExtractFactsOptions, ExtractedFacts, KnownFact, extractFacts, toTranscript } from './extract-facts.ts';
 export type { findSdk, installedSdk } from './installed-sdk.ts';

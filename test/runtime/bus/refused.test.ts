@@ -127,10 +127,10 @@ describe('the hub of a socket bus', () => {
   it('is understood when it says why it cuts one that it has met', async () => {
     const [here, there] = duplexPair().map((end) => Object.assign(end, { bytesRead: 0 }));
     const options = { path, now: Date.now, onUndelivered() {} };
-    const on = { onMet() {}, onRenewed() {}, onFrame() {} };
+    const on = { onFirstHandshake() {}, onKeyRenewed() {}, onFrame() {} };
     new SocketTrust({ ...options, identity: member(HUB).identity }, false).link(here!, null, {
       ...on,
-      onMet: (link) => link.closeWithError({ reason: 'overloaded', detail: 'no place' }),
+      onFirstHandshake: (link) => link.closeWithError({ reason: 'overloaded', detail: 'no place' }),
     });
     const why = await new Promise((resolve) => {
       const onBroken = (...said: unknown[]): void => resolve(said);

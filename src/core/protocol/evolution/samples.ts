@@ -7,9 +7,6 @@
  * The types come from `clauses.ts`. A `Part` is a subschema with the document (`of`) that resolves its references, and a list of
  * parts is their conjunction. A `Clause` is one alternative of a schema: a single value, or one JSON type with its bounds.
  * `Effort` is a step budget, which throws `Undecided` when it runs out.
- *
- * `stringsIncluded(a, b)` serves to find strings. Its answer `no` has an `example` that matches all the patterns `a` but not `b`,
- * which may be null.
  */
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../schemas/json-schema.ts';
 import {
@@ -29,19 +26,21 @@ import {
   satisfies,
   Undecided,
 } from './clauses.ts';
-import { compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
+import { compilePattern, type Language, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
+
+type Fields = Record<string, unknown>;
+/** Returns undefined if no value was found for the property. */
+type PropertySample = (name: string) => unknown;
 
 const DEPTH_MAX = 6;
-/**
- * How many samples to keep: `place` for each nested value, and `document` for the whole document. The checker tries `FEW` first,
- * which finds most counterexamples, and then `MANY`.
- */
-export interface Size {
-  readonly place: number;
-  readonly document: number;
+const VARIED_ITEMS_MAX = 4;
+/** How many samples to keep. The checker tries `FEW` first, which finds most counterexamples, and then `MANY`. */
+export interface SampleLimits {
+  readonly perNestedValue: number;
+  readonly documents: number;
 }
-export const FEW: Size = { place: 10, document: 250 };
-export const MANY: Size = { place: 40, document: 1500 };
+export const FEW: SampleLimits = { perNestedValue: 10, documents: 250 };
+export const MANY: SampleLimits = { perNestedValue: 40, documents: 1500 };
 const STRING_MAX = 4096;
 const ITEMS_MAX = 300;
 /** Property names that a schema is unlikely to declare, for testing `additionalProperties`. */
@@ -76,16 +75,16 @@ const FORMATS: Readonly<Record<string, string>> = {
 
 export class Samples {
   readonly #effort: Effort;
-  readonly #size: Size;
+  readonly #limits: SampleLimits;
 
-  constructor(effort: Effort, size: Size) {
+  constructor(effort: Effort, limits: SampleLimits) {
     this.#effort = effort;
-    this.#size = size;
+    this.#limits = limits;
   }
 
   /** Generates documents that satisfy `inner` and probe the bounds of `outer`, smallest first. */
   documents(inner: readonly Part[], outer: readonly Part[]): unknown[] {
-    const all = this.#generate(inner, outer, 0, this.#size.document).map((value) => ({
+    const all = this.#generate(inner, outer, 0, this.#limits.documents).map((value) => ({
       value,
       size: JSON.stringify(value)?.length ?? 0,
     }));
@@ -156,58 +155,33 @@ export class Samples {
     depth: number,
     limit: number,
   ): unknown[] {
-    // Try the array lengths at and next to the length bounds of the clause and the hints.
-    const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1]);
-    if (clause.max !== Infinity) lengths.add(clause.max);
-    for (const schema of hintSchemas) {
-      for (const bound of [schema.minItems, schema.maxItems, (schema.prefixItems as unknown[] | undefined)?.length]) {
-        if (typeof bound === 'number') for (const itemSamples of [bound - 1, bound, bound + 1]) lengths.add(itemSamples);
-      }
-      if (schema.uniqueItems === true) lengths.add(2);
-      for (const each of [schema.minContains, schema.maxContains]) if (typeof each === 'number') lengths.add(each + 1);
+    const cachedSamples = memoize((index: number) =>
+      this.#generate(itemAt(clause, index), itemHints(hints, index), depth + 1, this.#limits.perNestedValue),
+    );
+    // Indexes far beyond `prefixItems` share their samples.
+    const samplesAt = (index: number): unknown[] => cachedSamples(Math.min(index, prefixLength(clause) + 8));
+    const cyclicSample = (index: number, position: number): unknown => samplesAt(index)[position % samplesAt(index).length];
+    const indexLists = boundaryLengths(clause, hintSchemas)
+      .map((length) => Array.from({ length }, (_, index) => index))
+      .filter((indexes) => indexes.every((index) => samplesAt(index).length > 0))
+      .toSorted((a, b) => a.length - b.length);
+
+    const arrays: unknown[] = [];
+    for (const indexes of indexLists) {
+      const uniform = indexes.map((index) => samplesAt(index)[0]);
+      const mixed = indexes.map((index) => cyclicSample(index, index));
+      arrays.push(uniform, mixed);
     }
-    const out: unknown[] = [];
-    const items = new Map<number, unknown[]>();
-    // The sample values for index `i`, cached. Indexes far beyond `prefixItems` share their samples.
-    const at = (i: number): unknown[] => {
-      const place = Math.min(i, prefixLength(clause) + 8);
-      let known = items.get(place);
-      if (known === undefined) {
-        const nestedHints = hints.flatMap((hint) =>
-          childHints(hint, (schema) => [
-            (schema.prefixItems as JsonSchema[] | undefined)?.[place],
-            schema.items,
-            schema.contains,
-          ]),
-        );
-        known = this.#generate(itemAt(clause, place), nestedHints, depth + 1, this.#size.place);
-        items.set(place, known);
-      }
-      return known;
-    };
-    const possible = [...lengths].filter((length) => {
-      if (length < Math.max(0, clause.min) || length > Math.min(clause.max, ITEMS_MAX)) return false;
-      return Array.from({ length }, (_, i) => i).every((i) => at(i).length > 0);
-    });
-    // First make two arrays of each length, one with the first sample at every index and one with mixed samples. The next loop
-    // then varies one item at a time.
-    for (const length of possible.toSorted((a, b) => a - b)) {
-      const indexes = Array.from({ length }, (_, i) => i);
-      out.push(
-        indexes.map((i) => at(i)[0]),
-        indexes.map((i) => at(i)[i % at(i).length]),
-      );
-    }
-    for (const length of possible.filter((each) => each > 0).toSorted((a, b) => a - b)) {
-      const indexes = Array.from({ length }, (_, i) => i);
-      for (const i of indexes.slice(0, 4)) {
-        for (const value of at(i)) {
-          if (out.length > limit) return out;
-          out.push(indexes.map((j) => (i === j ? value : at(j)[clause.unique ? (j + 1) % at(j).length : 0])));
+    for (const indexes of indexLists) {
+      const base = indexes.map((index) => cyclicSample(index, clause.unique ? index + 1 : 0));
+      for (const variedIndex of indexes.slice(0, VARIED_ITEMS_MAX)) {
+        for (const value of samplesAt(variedIndex)) {
+          if (arrays.length > limit) return arrays;
+          arrays.push(base.with(variedIndex, value));
         }
       }
     }
-    return out;
+    return arrays;
   }
 
   /**
@@ -215,101 +189,106 @@ export class Samples {
    * or changed.
    */
   #sampleObjects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
-    const named = declaredNames(clause);
-    // Collect the property names and name patterns that the hints mention. `childHints` serves only as a visitor here.
-    const outerNames = new Set<string>();
-    const patterns = new Set(propertyPatterns(clause));
-    let propertiesMax = 0;
-    let newNames = NEW_NAMES;
-    for (const hint of hints) {
-      childHints(hint, (schema) => {
-        for (const name of Object.keys((schema.properties as object | undefined) ?? {})) outerNames.add(name);
-        for (const name of [
-          ...((schema.required as string[] | undefined) ?? []),
-          ...Object.keys(schema.dependentRequired ?? {}),
-          ...Object.keys(schema.dependentSchemas ?? {}),
-        ])
-          outerNames.add(name);
-        for (const pattern of Object.keys((schema.patternProperties as object | undefined) ?? {})) patterns.add(pattern);
-        const names = schema.propertyNames;
-        if (isSchemaObject(names) && typeof names.maxLength === 'number' && names.maxLength < STRING_MAX)
-          newNames = [...newNames, 'x'.repeat(names.maxLength + 1)];
-        if (isSchemaObject(names) && typeof names.pattern === 'string') patterns.add(names.pattern);
-        if (typeof schema.maxProperties === 'number') propertiesMax = Math.max(propertiesMax, schema.maxProperties + 1);
-        return [];
-      });
-    }
-    for (const pattern of patterns) {
-      // Add a property name that matches the pattern.
-      const language = compilePattern(pattern);
-      const found = language === null ? null : stringsIncluded([language], null);
-      if (found?.answer === 'no') newNames = [...newNames, found.example];
-    }
-    const values = new Map<string, unknown[]>();
-    const valuesFor = (name: string): unknown[] => {
-      let known = values.get(name);
-      if (known === undefined) {
-        const nestedHints = hints.flatMap((hint) =>
-          childHints(hint, (schema) => {
-            const own = Object.hasOwn(schema.properties ?? {}, name)
-              ? [(schema.properties as Record<string, JsonSchema>)[name]]
-              : [];
-            for (const [pattern, each] of Object.entries(
-              (schema.patternProperties as Record<string, JsonSchema> | undefined) ?? {},
-            ))
-              if (matches(pattern, name)) own.push(each);
-            return own.length > 0 ? own : [schema.additionalProperties];
-          }),
-        );
-        known = this.#generate(propertyConstraints(clause, name, new Set()), nestedHints, depth + 1, this.#size.place);
-        values.set(name, known);
-      }
-      return known;
-    };
-    const all = [...named, ...[...outerNames, ...newNames].filter((name) => !named.has(name))];
-    const minimal = buildObject([...clause.required], (name) => valuesFor(name)[0]);
+    const { perNestedValue } = this.#limits;
+    const hintSchemas = hints.flatMap((hint) => flattenSchemas([hint]));
+    const declared = declaredNames(clause);
+    const names = [...declared, ...probingNames(clause, hintSchemas).filter((name) => !declared.has(name))];
+    const samplesFor = memoize((name: string) =>
+      this.#generate(propertyConstraints(clause, name, new Set()), propertyHints(hints, name), depth + 1, perNestedValue),
+    );
+    const firstSample = (name: string): unknown => samplesFor(name)[0];
+
+    const minimal = minimalObject(clause, names, firstSample);
     if (minimal === null) return [];
-    // Add optional properties until the minimal object meets `minProperties`.
-    let count = clause.required.size;
-    for (const name of all) {
-      if (count >= clause.min || Object.hasOwn(minimal, name) || valuesFor(name).length === 0) continue;
-      defineField(minimal, name, valuesFor(name)[0]);
-      count += 1;
-    }
-    const present = [...named].filter((name) => valuesFor(name).length > 0);
-    const full = buildObject(present, (name) => valuesFor(name)[0]) ?? minimal;
-    const out: unknown[] = [minimal, full];
-    for (const base of [minimal, full]) {
-      for (const name of Object.keys(base)) {
-        if (!clause.required.has(name))
-          out.push(
-            buildObject(
-              Object.keys(base).filter((each) => each !== name),
-              (each) => base[each],
-            ),
-          );
-      }
-    }
+    const satisfiable = [...declared].filter((name) => samplesFor(name).length > 0);
+    const full = buildObject(satisfiable, firstSample) ?? minimal;
+    const objects = [minimal, full, ...withoutEachOptional(minimal, clause), ...withoutEachOptional(full, clause)];
     // Try the first value of every property before the second value of any.
-    for (let k = 0; k < this.#size.place && out.length <= limit; k++) {
-      for (const name of all) {
-        const value = valuesFor(name)[k];
+    for (let position = 0; position < perNestedValue && objects.length <= limit; position++) {
+      for (const name of names) {
+        const value = samplesFor(name)[position];
         if (value === undefined) continue;
-        out.push(withField(minimal, name, value));
-        if (full !== minimal) out.push(withField(full, name, value));
+        objects.push(withField(minimal, name, value));
+        if (full !== minimal) objects.push(withField(full, name, value));
       }
     }
-    // Add an object with enough properties to exceed `maxProperties`.
-    if (propertiesMax > 0 && propertiesMax <= ITEMS_MAX) {
-      const many = { ...full };
-      for (let i = 0; Object.keys(many).length < propertiesMax && i < propertiesMax; i++) {
-        const name = all.find((each) => !Object.hasOwn(many, each) && valuesFor(each).length > 0) ?? `extra${i}`;
-        if (valuesFor(name).length > 0) defineField(many, name, valuesFor(name)[0]);
-      }
-      out.push(many);
-    }
-    return out;
+    const tooMany = Math.max(
+      0,
+      ...hintSchemas.map(({ maxProperties }) => (typeof maxProperties === 'number' ? maxProperties + 1 : 0)),
+    );
+    if (tooMany > 0 && tooMany <= ITEMS_MAX) objects.push(padObject(full, tooMany, names, firstSample));
+    return objects;
   }
+}
+
+function memoize<Key>(generate: (key: Key) => unknown[]): (key: Key) => unknown[] {
+  const cache = new Map<Key, unknown[]>();
+  return (key) => {
+    if (!cache.has(key)) cache.set(key, generate(key));
+    return cache.get(key)!;
+  };
+}
+
+/** The array lengths that the clause allows, at and next to its own bounds and those of the hints. */
+function boundaryLengths(clause: Clause & ArrayClause, hintSchemas: readonly SchemaObject[]): number[] {
+  const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1, clause.max]);
+  for (const schema of hintSchemas) {
+    for (const bound of [schema.minItems, schema.maxItems, (schema.prefixItems as unknown[] | undefined)?.length]) {
+      if (typeof bound === 'number') for (const length of [bound - 1, bound, bound + 1]) lengths.add(length);
+    }
+    if (schema.uniqueItems === true) lengths.add(2);
+    for (const bound of [schema.minContains, schema.maxContains]) if (typeof bound === 'number') lengths.add(bound + 1);
+  }
+  return [...lengths].filter((length) => length >= Math.max(0, clause.min) && length <= Math.min(clause.max, ITEMS_MAX));
+}
+
+/** The property names that may violate a hint. */
+function probingNames(clause: Clause & ObjectClause, hintSchemas: readonly SchemaObject[]): string[] {
+  const mentioned = hintSchemas.flatMap((schema) => [
+    ...Object.keys(schema.properties ?? {}),
+    ...((schema.required as string[] | undefined) ?? []),
+    ...Object.keys(schema.dependentRequired ?? {}),
+    ...Object.keys(schema.dependentSchemas ?? {}),
+  ]);
+  const tooLong: string[] = [];
+  const patterns = new Set(propertyPatterns(clause));
+  for (const { patternProperties, propertyNames } of hintSchemas) {
+    for (const pattern of Object.keys(patternProperties ?? {})) patterns.add(pattern);
+    if (!isSchemaObject(propertyNames)) continue;
+    const { maxLength, pattern } = propertyNames;
+    if (typeof maxLength === 'number' && maxLength < STRING_MAX) tooLong.push('x'.repeat(maxLength + 1));
+    if (typeof pattern === 'string') patterns.add(pattern);
+  }
+  const languages = [...patterns].map(compilePattern).filter((language) => language !== null);
+  const matching = languages.flatMap((language) => exampleString([language]));
+  return [...new Set(mentioned), ...NEW_NAMES, ...tooLong, ...matching];
+}
+
+/** The required properties, and as many of `names` as `minProperties` demands. */
+function minimalObject(clause: ObjectClause, names: readonly string[], sample: PropertySample): Fields | null {
+  const minimal = buildObject([...clause.required], sample);
+  if (minimal === null) return null;
+  let count = clause.required.size;
+  for (const name of names) {
+    if (count >= clause.min || Object.hasOwn(minimal, name) || sample(name) === undefined) continue;
+    defineField(minimal, name, sample(name));
+    count += 1;
+  }
+  return minimal;
+}
+
+function withoutEachOptional(object: Fields, { required }: ObjectClause): Fields[] {
+  const optional = Object.keys(object).filter((name) => !required.has(name));
+  return optional.map((removed) => Object.fromEntries(Object.entries(object).filter(([name]) => name !== removed)));
+}
+
+function padObject(base: Fields, size: number, names: readonly string[], sample: PropertySample): Fields {
+  const padded = { ...base };
+  for (let i = 0; Object.keys(padded).length < size && i < size; i++) {
+    const name = names.find((unused) => !Object.hasOwn(padded, unused) && sample(unused) !== undefined) ?? `extra${i}`;
+    if (sample(name) !== undefined) defineField(padded, name, sample(name));
+  }
+  return padded;
 }
 
 /** Collects the schemas that constrain the same value: each part, and those reachable through its combinators and references. */
@@ -337,6 +316,24 @@ function childHints(hint: Part, pick: (schema: SchemaObject) => readonly unknown
       .filter((each) => isSchemaObject(each))
       .map((each) => ({ schema: each, of: hint.of })),
   );
+}
+
+function itemHints(hints: readonly Part[], index: number): Part[] {
+  const pick = ({ prefixItems, items, contains }: SchemaObject): unknown[] => [
+    (prefixItems as JsonSchema[] | undefined)?.[index],
+    items,
+    contains,
+  ];
+  return hints.flatMap((hint) => childHints(hint, pick));
+}
+
+function propertyHints(hints: readonly Part[], name: string): Part[] {
+  const pick = ({ properties, patternProperties, additionalProperties }: SchemaObject): unknown[] => {
+    const applying = Object.hasOwn(properties ?? {}, name) ? [(properties as Fields)[name]] : [];
+    for (const [pattern, schema] of Object.entries(patternProperties ?? {})) if (matches(pattern, name)) applying.push(schema);
+    return applying.length > 0 ? applying : [additionalProperties];
+  };
+  return hints.flatMap((hint) => childHints(hint, pick));
 }
 
 function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObject[]): number[] {
@@ -375,39 +372,39 @@ function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, hintSchema
     isSchemaObject(schema) && typeof schema.format === 'string' ? [schema.format] : [],
   );
   for (const format of formats) if (FORMATS[format] !== undefined) out.push(FORMATS[format]);
-  const own = clause.patterns.map(compilePattern).filter((each) => each !== null);
+  const patterns = clause.patterns.map(compilePattern).filter((each) => each !== null);
   const lengthConstraint = lengthLanguage(clause.min, clause.max);
-  const inner = lengthConstraint === null ? own : [...own, lengthConstraint];
-  const shortest = own.length === 0 ? null : stringsIncluded(inner, null);
-  if (shortest?.answer === 'no') out.push(shortest.example);
+  const inner = lengthConstraint === null ? patterns : [...patterns, lengthConstraint];
+  if (patterns.length > 0) out.push(...exampleString(inner));
   for (const schema of hintSchemas) {
     if (typeof schema.minLength === 'number') lengths.add(schema.minLength - 1);
     if (typeof schema.maxLength === 'number') lengths.add(schema.maxLength + 1);
     const words = [schema.enum, schema.const].flat().filter((each) => typeof each === 'string');
     const pattern = typeof schema.pattern === 'string' ? schema.pattern : words.length > 0 ? exactStringsPattern(words) : null;
     const language = pattern === null ? null : compilePattern(pattern);
-    for (const each of [
-      language === null ? null : stringsIncluded(inner, language),
-      language === null ? null : stringsIncluded([...inner, language], null),
-    ])
-      if (each?.answer === 'no') out.push(each.example);
+    if (language !== null) out.push(...exampleString(inner, language), ...exampleString([...inner, language]));
   }
   for (const length of new Set([...lengths, clause.min, clause.max, 1, 2])) {
     if (length < clause.min || length > clause.max || length > STRING_MAX || length < 0) continue;
-    if (own.length === 0) {
+    if (patterns.length === 0) {
       out.push('x'.repeat(length), '0'.repeat(length), ' '.repeat(length));
       continue;
     }
     const exact = lengthLanguage(length, length);
-    const found = exact === null ? null : stringsIncluded([...own, exact], null);
-    if (found?.answer === 'no') out.push(found.example);
+    if (exact !== null) out.push(...exampleString([...patterns, exact]));
   }
-  if (own.length === 0) out.push(...Object.values(FORMATS), 'a', 'A', 'no such format', '-1', 'é', '😀');
+  if (patterns.length === 0) out.push(...Object.values(FORMATS), 'a', 'A', 'no such format', '-1', 'é', '😀');
   return out;
 }
 
-function buildObject(names: readonly string[], value: (name: string) => unknown): Record<string, unknown> | null {
-  const out: Record<string, unknown> = {};
+/** One string that is in all the `languages` but not in `excluded`, or none. */
+function exampleString(languages: readonly Language[], excluded: Language | null = null): string[] {
+  const inclusion = stringsIncluded(languages, excluded);
+  return inclusion.answer === 'no' ? [inclusion.example] : [];
+}
+
+function buildObject(names: readonly string[], value: PropertySample): Fields | null {
+  const out: Fields = {};
   for (const name of names) {
     const each = value(name);
     if (each === undefined) return null;
@@ -417,11 +414,11 @@ function buildObject(names: readonly string[], value: (name: string) => unknown)
 }
 
 /** A property may be called `__proto__`: assignment would lose it. */
-function defineField(object: Record<string, unknown>, name: string, value: unknown): void {
+function defineField(object: Fields, name: string, value: unknown): void {
   Object.defineProperty(object, name, { value, enumerable: true, configurable: true, writable: true });
 }
 
-function withField(base: Readonly<Record<string, unknown>>, name: string, value: unknown): Record<string, unknown> {
+function withField(base: Readonly<Fields>, name: string, value: unknown): Fields {
   const out = { ...base };
   defineField(out, name, value);
   return out;

@@ -11,7 +11,7 @@ import { claimForAll } from '../context-changes.ts';
 import { prepareTurn } from '../run-setup.ts';
 import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
-import { holdsText, withoutText, writeHeldText } from './held-text.ts';
+import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';
 import { sdk } from './sdk.ts';
 import { allowMissingTools } from './tool-names.ts';
 
@@ -46,7 +46,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
       for (const tool of clientTools) client?.names.add(tool);
       const hooks = client === undefined ? givenHooks : withClientTools(givenHooks, client);
       // A turn that began under an earlier version has already written its text.
-      const isHeld = own.stream !== false && holdsText(given, own.runner) && ctx.patched('held text');
+      const isHeld = own.stream !== false && guardrailMayBlock(given, own.runner) && ctx.patched('held text');
       const runOptions = {
         context: message,
         ...own,

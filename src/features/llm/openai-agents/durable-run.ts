@@ -5,7 +5,7 @@ import { asFinal } from '../../flow/failures.ts';
 import { runningStep } from '../../flow/operations/step-runner.ts';
 import { TURN_HOOKS, turnMessages, withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
-import { holdsText, withoutText, writeHeldText } from './held-text.ts';
+import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';
 import type { OnEvent, RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
 import type { AnyAgent } from './scope.ts';
@@ -40,7 +40,7 @@ const CONVERSATION_RULES: Readonly<Record<ConversationOption, OptionRule>> = {
   onEvent: is.function,
 };
 
-/** The SDK checks the options that take anything here. */
+/** `is.anything` leaves the validation of an option to the SDK. */
 export const RUN_RULES: Readonly<Record<Exclude<keyof DurableRunOptions, ConversationOption>, OptionRule>> = {
   ...DURABLE_RULES,
   context: is.anything,
@@ -95,15 +95,31 @@ export async function durableRun(
   checkOptions<DurableRunOptions>('durableRun', options, { ...RUN_RULES, ...CONVERSATION_RULES });
   if (options.onEvent !== undefined && options.stream !== true)
     throw asFinal(new InvalidOptionError('durableRun: "onEvent" needs stream: true'));
-  const { runner: config, ...others } = options;
-  const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
-  const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;
-  const runner = new (sdk().Runner)({ tracingDisabled: true, ...config });
-  // The page of a chat also gets the text of a run that a tool starts. A turn that began under an earlier version has written it.
-  const isNested = turnMessages.has(ctx?.message) && !(TURN_HOOKS in options) && runningStep() === undefined;
-  const isHeld = isNested && options.stream !== false && holdsText(agent, config) && ctx.patched('skein: nested text is held');
-  const hooks = isHeld ? { [TURN_HOOKS]: withoutText() } : options;
-  const result = await durableRunner(ctx, withHooksOf(hooks, Object.fromEntries(own)))(runner, agent, input, runOptions);
-  if (isHeld && runOptions.signal?.aborted !== true) writeHeldText(ctx, result.newItems);
+  const { durableOptions, sdkOptions } = splitOptions(options);
+  const runner = new (sdk().Runner)({ tracingDisabled: true, ...options.runner });
+  const isTextHeld = mustHoldText(ctx, agent, options);
+  const hookSource = isTextHeld ? { [TURN_HOOKS]: withoutText() } : options;
+  const runDurably = durableRunner(ctx, withHooksOf(hookSource, durableOptions));
+  const result = await runDurably(runner, agent, input, sdkOptions);
+  if (isTextHeld && sdkOptions.signal?.aborted !== true) writeHeldText(ctx, result.newItems);
   return result;
+}
+
+function splitOptions({ runner: _runner, ...options }: DurableRunOptions): {
+  durableOptions: DurableOptions;
+  sdkOptions: RunOptions;
+} {
+  const entries = Object.entries(options);
+  const durableOptions = Object.fromEntries(entries.filter(([name]) => name in DURABLE_RULES));
+  const others = Object.fromEntries(entries.filter(([name]) => !(name in DURABLE_RULES)));
+  return { durableOptions, sdkOptions: { ...others, stream: options.stream === true } as RunOptions };
+}
+
+/** A run that a chat's tool starts also streams to the chat's user, who must not see text that a guardrail may still block. */
+function mustHoldText(ctx: DurableContext, agent: AnyAgent, options: DurableRunOptions): boolean {
+  const isInChatTurn = turnMessages.has(ctx?.message);
+  const isMainRunOfTurn = TURN_HOOKS in options;
+  const streamsToChat = isInChatTurn && !isMainRunOfTurn && runningStep() === undefined && options.stream !== false;
+  // A turn that began before this patch has already written the text, and must replay that way.
+  return streamsToChat && guardrailMayBlock(agent, options.runner) && ctx.patched('skein: nested text is held');
 }

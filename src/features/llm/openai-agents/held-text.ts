@@ -5,7 +5,7 @@ import type { DurableContext } from '../durable-calls.ts';
 import type { AnyAgent } from './scope.ts';
 
 /** Whether a guardrail can still block an answer after the model has begun it. */
-export function holdsText(root: AnyAgent, runner: Partial<RunConfig> = {}): boolean {
+export function guardrailMayBlock(root: AnyAgent, runner: Partial<RunConfig> = {}): boolean {
   const agents = new Set([root]);
   for (const { handoffs } of agents) for (const one of handoffs) agents.add('onInvokeHandoff' in one ? one.agent : one);
   return (

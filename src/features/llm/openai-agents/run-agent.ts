@@ -13,7 +13,7 @@ import { asRefusal } from '../refusal.ts';
 import { agentWrapper, unwrapState, type WrapModel, wrapRunner } from './agents.ts';
 import { errorClasses } from './error-classes.ts';
 import { durableGuardrails } from './guardrails.ts';
-import { holdsText } from './held-text.ts';
+import { guardrailMayBlock } from './held-text.ts';
 import { HookChanges } from './hooks.ts';
 import { listTools } from './mcp-tools.ts';
 import { durableModel } from './model.ts';
@@ -122,7 +122,7 @@ async function runDurably(
 
   const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
   if (scope.isLegacy) own.stream = false;
-  const events = new RunEvents(scope, onEvent, holdsText(agent, given.config));
+  const events = new RunEvents(scope, onEvent, guardrailMayBlock(agent, given.config));
   /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
   try {
     for (let next = input; ;) {

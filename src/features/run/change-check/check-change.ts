@@ -65,7 +65,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     const { judgeChange } = await import('./judge-change.ts');
     const prepared = await job.prepare();
     const report = await withRepository(own, () =>
-      judgeChange({ places, run, objects: own.objects, signal }, job, prepared, change),
+      judgeChange({ places, run, gitObjectDirectory: own.objects, signal }, job, prepared, change),
     );
     signal.throwIfAborted(); // a program that was stopped may have looked like a failure
     await cache.put(

@@ -164,9 +164,9 @@ export class SocketHub implements Bus, Membership {
         spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
-      // Called when the first handshake completes. `onRenewed` is called after each later one, which renews the connection's key.
-      onMet: () => (spoke = this.#registerSpoke(connection)),
-      onRenewed: () => spoke?.outgoing.flushSoon(),
+      // Called when the first handshake completes. `onKeyRenewed` is called after each later one, which renews the connection's key.
+      onFirstHandshake: () => (spoke = this.#registerSpoke(connection)),
+      onKeyRenewed: () => spoke?.outgoing.flushSoon(),
       onFrame: (envelopes) => {
         if (spoke === null) return;
         for (const envelope of envelopes) this.#receive(spoke, connection, envelope);

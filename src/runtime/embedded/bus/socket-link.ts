@@ -73,9 +73,9 @@ export interface LinkOptions {
   /** Returns the sequence number of the next signed frame to `peer`. It counts across all connections of this incarnation. */
   readonly nextSigned: (peer: string) => number;
   /** Called once, when the first handshake completes and frames may be sent. */
-  readonly onMet: (link: SocketLink) => void;
+  readonly onFirstHandshake: (link: SocketLink) => void;
   /** Called after every session renewal. */
-  readonly onRenewed: () => void;
+  readonly onKeyRenewed: () => void;
   readonly onFrame: (envelopes: readonly Envelope[]) => void;
   /** Called when a frame does not verify under the key that it names. */
   readonly onForged: (refusal: Refusal, key: Uint8Array) => void;
@@ -256,8 +256,8 @@ export class SocketLink implements FrameLine {
       if (refused !== null) return this.closeWithError(refused);
       this.#established = met;
       if (send !== null) this.socket.write(send);
-      if (previousPeer === null) this.#options.onMet(this);
-      else this.#options.onRenewed();
+      if (previousPeer === null) this.#options.onFirstHandshake(this);
+      else this.#options.onKeyRenewed();
     } else if (send !== null) this.socket.write(send);
   }
 }

@@ -33,16 +33,16 @@ const SWEEP_MS = 1000;
 const RETRY_MS = 10;
 const RETRY_MS_MAX = 1000;
 
-/** One address attached on this spoke. `exchange` is its queue of prefetched messages, with four lanes, one per priority. */
+/** One address attached on this spoke. */
 interface LocalReceiver {
   readonly receive: Receive;
-  exchange: Exchange;
-  /** Pull mode, which the hub imposes on a slow receiver: it delivers only after each `resume`. */
-  pull: boolean;
+  prefetched: Exchange;
+  /** The hub imposes pull mode on a slow receiver: it delivers only after each `resume`. */
+  isPullMode: boolean;
   /** The receiver declined a pool message and has not called `resume` since. */
-  full: boolean;
-  /** For each lane, the number of consumed messages that have not been reported to the hub yet. */
-  taken: [number, number, number, number];
+  isBusy: boolean;
+  /** Counted since the last report to the hub. */
+  consumedByPriority: [number, number, number, number];
 }
 
 export interface SocketSpokeOptions extends SocketBusOptions {
@@ -60,41 +60,36 @@ export class SocketSpoke implements Bus, Membership {
   readonly #outgoing: Outgoing;
   #hub: { readonly host: string; readonly path: string };
   readonly #receivers = new Map<string, LocalReceiver>();
-  readonly #joined = new Map<string, Set<string>>();
+  readonly #memberships = new Map<string, Set<string>>();
   /** The destinations for which the hub has reported backpressure. */
   readonly #backpressure = new Set<string>();
   #socket: Line | null = null;
   /** Set once the handshake has completed. */
   #link: SocketLink | null = null;
-  #recipientByLane: [string, string, string, string] = ['', '', '', ''];
+  #recipientByPriority: [string, string, string, string] = ['', '', '', ''];
   #failures = 0;
-  #retry: NodeJS.Timeout | null = null;
-  #reporting = false;
+  #reconnectTimer: NodeJS.Timeout | null = null;
+  #isReportScheduled = false;
   readonly #stopSweeping: () => void;
   #closed = false;
 
   constructor(options: SocketSpokeOptions) {
     this.#options = options;
     this.#hub = { host: options.hub, path: options.path };
-    // The second argument says that the hub has already authorized incoming messages. That is false in peer-to-peer mode
-    // (`direct`).
-    this.#trust = new SocketTrust(options, options.direct !== true);
+    const isAuthorizedByHub = !this.#isPeerToPeer;
+    this.#trust = new SocketTrust(options, isAuthorizedByHub);
     this.#outgoing = this.#trust.outgoing(options.onUndelivered);
     this.#connect();
-    this.#stopSweeping = sharedInterval(SWEEP_MS, () => {
-      const now = options.now();
-      for (const { exchange } of this.#receivers.values()) if (exchange.expiry < now) exchange.sweep(now);
-      if (this.#link !== null) closeIfStalled(this.#link, this.#outgoing, now);
-    });
+    this.#stopSweeping = sharedInterval(SWEEP_MS, () => this.#sweep());
   }
 
   get connected(): boolean {
     return this.#link !== null;
   }
 
-  /** Checks the authenticity of a message on behalf of the local host. `again` is true for a retried dead letter. */
-  verify(envelope: Envelope, again: boolean): Refusal | null {
-    return this.#trust.verify(envelope, again);
+  /** Checks the authenticity of a message on behalf of the local host. */
+  verify(envelope: Envelope, isDeadLetterRetry: boolean): Refusal | null {
+    return this.#trust.verify(envelope, isDeadLetterRetry);
   }
 
   /** Resends this host's certificates, which let it send messages for its agents. Call it when there are new ones. */
@@ -118,13 +113,13 @@ export class SocketSpoke implements Bus, Membership {
     assert(!this.#receivers.has(address), `${address} already has a receiver on this bus`);
     const local: LocalReceiver = {
       receive: this.#trust.wrapReceiver(receive),
-      exchange: this.#createExchange(address),
-      pull: false,
-      full: false,
-      taken: [0, 0, 0, 0],
+      prefetched: this.#createPrefetchQueue(address),
+      isPullMode: false,
+      isBusy: false,
+      consumedByPriority: [0, 0, 0, 0],
     };
     this.#receivers.set(address, local);
-    this.#attachLocal(address, local);
+    this.#consumePrefetched(address, local);
     this.#sendControl({ do: 'attach', address });
   }
 
@@ -134,21 +129,21 @@ export class SocketSpoke implements Bus, Membership {
 
   resume(address: string): void {
     const local = this.#receivers.get(address);
-    local?.exchange.resume(address);
-    if (local?.pull !== true && local?.full !== true) return;
-    local.full = false;
+    local?.prefetched.resume(address);
+    if (local?.isPullMode !== true && local?.isBusy !== true) return;
+    local.isBusy = false;
     this.#sendControl({ do: 'resume', address });
   }
 
   join(address: string, to: string): void {
     assertJoinable(address, to);
-    const joined = this.#joined.get(address) ?? new Set();
-    this.#joined.set(address, joined.add(to));
+    const joined = this.#memberships.get(address) ?? new Set();
+    this.#memberships.set(address, joined.add(to));
     this.#sendControl({ do: 'join', address, other: to });
   }
 
   leave(address: string, from: string): void {
-    if (this.#joined.get(address)?.delete(from) !== true) return;
+    if (this.#memberships.get(address)?.delete(from) !== true) return;
     const control = { do: 'leave', address, other: from } as const;
     // The hub keeps the memberships of disconnected spokes, so a `leave` must be queued until the next connection.
     if (this.#link === null) this.#outgoing.push(controlEnvelope(control, this.#options.now()));
@@ -160,8 +155,8 @@ export class SocketSpoke implements Bus, Membership {
     if (host === this.#hub.host && path === this.#hub.path) return;
     this.#hub = { host, path };
     this.#failures = 0;
-    if (this.#retry === null) return void this.#socket?.destroy(); // the `close` handler reconnects
-    clearTimeout(this.#retry);
+    if (this.#reconnectTimer === null) return void this.#socket?.destroy(); // the `close` handler reconnects
+    clearTimeout(this.#reconnectTimer);
     this.#connect();
   }
 
@@ -169,13 +164,23 @@ export class SocketSpoke implements Bus, Membership {
   close(): readonly Envelope[] {
     this.#closed = true;
     this.#stopSweeping();
-    if (this.#retry !== null) clearTimeout(this.#retry);
+    if (this.#reconnectTimer !== null) clearTimeout(this.#reconnectTimer);
     this.#socket?.destroy();
     return this.#outgoing.takeUnacknowledged().filter(isMessage);
   }
 
+  get #isPeerToPeer(): boolean {
+    return this.#options.direct === true;
+  }
+
+  #sweep(): void {
+    const now = this.#options.now();
+    for (const { prefetched } of this.#receivers.values()) if (prefetched.expiry < now) prefetched.sweep(now);
+    if (this.#link !== null) closeIfStalled(this.#link, this.#outgoing, now);
+  }
+
   #connect(): void {
-    this.#retry = null;
+    this.#reconnectTimer = null;
     const { host, path } = this.#hub;
     const socket = this.#options.dial?.() ?? connect(path);
     const began = performance.now();
@@ -184,141 +189,162 @@ export class SocketSpoke implements Bus, Membership {
       this.#outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now())),
     );
     const connection = this.#trust.link(socket, host, {
-      // Called when the first handshake completes. `onRenewed` is called after each later one, which renews the connection's key.
-      onMet: () => this.#onHandshake(connection),
-      onRenewed: () => this.#outgoing.flushSoon(),
+      onFirstHandshake: () => this.#onHandshake(connection),
+      onKeyRenewed: () => this.#outgoing.flushSoon(),
       onFrame: (envelopes) => {
-        for (const envelope of envelopes) this.#receive(connection, envelope);
+        for (const envelope of envelopes) {
+          if (isMessage(envelope)) this.#receiveMessage(connection, envelope);
+          else this.#receiveControl(connection, envelope);
+        }
         acks.recordFrame(envelopes);
       },
     });
     const stopTimeoutChecks = sharedInterval(SWEEP_MS, () => {
       if (!this.#closed) connection.checkTimeouts(); // after `close()`, the keys may be wiped before this timer is stopped
     });
-    let absent = false;
+    let isHubAbsent = false;
     socket.on('connect', () => connection.startHandshake());
     // The `close` event follows and reconnects.
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT'));
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => (isHubAbsent = code === 'ECONNREFUSED' || code === 'ENOENT'));
     socket.on('close', () => {
       stopTimeoutChecks();
       acks.end();
-      const hangs = socket.bytesRead === 0 && performance.now() - began >= HANDSHAKE_LIFE;
-      if (!this.#closed && (absent || hangs)) this.#options.onUnreachable?.();
+      const isHubSilent = socket.bytesRead === 0 && performance.now() - began >= HANDSHAKE_LIFE;
+      if (!this.#closed && (isHubAbsent || isHubSilent)) this.#options.onUnreachable?.();
       if (this.#link === connection) {
         this.#link = null;
         this.#outgoing.disconnect();
       }
-      if (this.#closed) return;
-      const wait = fullJitter(this.#failures, RETRY_MS, RETRY_MS_MAX, Math.random());
-      this.#failures += 1;
-      this.#retry = setTimeout(() => this.#connect(), wait);
+      if (!this.#closed) this.#reconnectWithBackoff();
     });
+  }
+
+  #reconnectWithBackoff(): void {
+    const delayMs = fullJitter(this.#failures, RETRY_MS, RETRY_MS_MAX, Math.random());
+    this.#failures += 1;
+    this.#reconnectTimer = setTimeout(() => this.#connect(), delayMs);
   }
 
   /** Restores this spoke's state on a new connection: its certificates, attached addresses and memberships. */
   #onHandshake(connection: SocketLink): void {
     this.#link = connection;
     this.#failures = 0;
-    this.#recipientByLane = ['', '', '', ''];
+    this.#recipientByPriority = ['', '', '', ''];
     this.#backpressure.clear();
     this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || parseControlMessage(envelope)?.do === 'leave');
     for (const control of this.#trust.certificates()) this.#sendControl(control);
     for (const [address, local] of this.#receivers) {
       // The hub resends everything not reported as consumed. Drop the buffered messages, or they would be duplicated and
       // reordered.
-      local.exchange = this.#createExchange(address);
-      local.taken = [0, 0, 0, 0];
-      local.pull = false;
-      local.full = false;
-      this.#attachLocal(address, local);
+      local.prefetched = this.#createPrefetchQueue(address);
+      local.consumedByPriority = [0, 0, 0, 0];
+      local.isPullMode = false;
+      local.isBusy = false;
+      this.#consumePrefetched(address, local);
       this.#sendControl({ do: 'attach', address });
     }
-    for (const [address, joined] of this.#joined) for (const other of joined) this.#sendControl({ do: 'join', address, other });
+    for (const [address, joined] of this.#memberships)
+      for (const other of joined) this.#sendControl({ do: 'join', address, other });
   }
 
-  #receive(connection: SocketLink, envelope: Envelope): void {
-    if (isMessage(envelope)) {
-      const address = this.#recipientByLane[envelope.priority];
-      const refusal = this.#trust.authorize(envelope, connection);
-      if (refusal !== null) return this.#reject(address, envelope, refusal);
-      // If the address has been detached, the message is ignored here. The hub keeps it until it is reported as consumed.
-      return this.#receivers.get(address)?.exchange.arrive(address, envelope);
-    }
+  #receiveMessage(connection: SocketLink, envelope: Envelope): void {
+    const address = this.#recipientByPriority[envelope.priority];
+    const refusal = this.#trust.authorize(envelope, connection);
+    if (refusal !== null) return this.#reject(address, envelope, refusal);
+    // If the address has been detached, the message is ignored here. The hub keeps it until it is reported as consumed.
+    this.#receivers.get(address)?.prefetched.arrive(address, envelope);
+  }
+
+  #receiveControl(connection: SocketLink, envelope: Envelope): void {
     const control = parseControlMessage(envelope);
-    if (control !== null && this.#trust.handleTrustControl(control, connection)) return;
-    if (control?.do === 'to') {
-      this.#recipientByLane[envelope.priority] = control.address;
-      const local = this.#receivers.get(control.address);
-      if (local !== undefined) local.pull = control.counts[0] === 1;
-    } else if (control?.do === 'got') this.#outgoing.acknowledged(control.counts[0] ?? 0);
-    else if (control?.do === 'pressed' && control.counts[0] === 1) this.#backpressure.add(control.address);
-    else if (control?.do === 'pressed') this.#backpressure.delete(control.address);
-    else if (control?.do === 'undelivered') this.#options.onUndelivered(control.envelope as Envelope, control.refusal as Refusal);
+    if (control === null || this.#trust.handleTrustControl(control, connection)) return;
+    const { do: kind, address, counts } = control;
+    if (kind === 'to') {
+      this.#recipientByPriority[envelope.priority] = address;
+      const local = this.#receivers.get(address);
+      if (local !== undefined) local.isPullMode = counts[0] === 1;
+    } else if (kind === 'got') {
+      const [lastFrame = 0] = counts;
+      this.#outgoing.acknowledged(lastFrame);
+    } else if (kind === 'pressed') {
+      const hasBackpressure = counts[0] === 1;
+      if (hasBackpressure) this.#backpressure.add(address);
+      else this.#backpressure.delete(address);
+    } else if (kind === 'undelivered') {
+      this.#options.onUndelivered(control.envelope as Envelope, control.refusal as Refusal);
+    }
   }
 
-  #createExchange(address: string): Exchange {
-    const exchange: Exchange = new Exchange({
-      onReady: () =>
-        void setImmediate(() => this.#receivers.get(address)?.exchange === exchange && exchange.deliver(this.#options.now())),
+  #createPrefetchQueue(address: string): Exchange {
+    const deliverUnlessReplaced = (): void => {
+      if (this.#receivers.get(address)?.prefetched === queue) queue.deliver(this.#options.now());
+    };
+    const queue: Exchange = new Exchange({
+      onReady: () => void setImmediate(deliverUnlessReplaced),
       onUndelivered: (envelope, refusal) => {
         this.#reject(address, envelope, refusal);
-        if (this.#options.direct !== true) this.#options.onUndelivered(envelope, refusal);
+        if (!this.#isPeerToPeer) this.#options.onUndelivered(envelope, refusal);
       },
     });
-    return exchange;
+    return queue;
   }
 
   /**
    * Rejects a message, and reports it as `taken` to free its prefetch slot. The report names the message by id, because others
    * may be queued before it.
    *
-   * The reason is sent only in peer-to-peer mode (`direct`), where the hub is the message's sender. A hub that relays for others
+   * The reason is sent only in peer-to-peer mode, where the hub is the message's sender. A hub that relays for others
    * does its own checks.
    */
   #reject(address: string, envelope: Envelope, refusal: Refusal): void {
     this.#sendControl({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
-    if (this.#options.direct === true) this.#sendControl({ do: 'undelivered', address, envelope, refusal });
+    if (this.#isPeerToPeer) this.#sendControl({ do: 'undelivered', address, envelope, refusal });
   }
 
-  #attachLocal(address: string, local: LocalReceiver): void {
-    local.exchange.attach(address, (envelope) => {
-      const taken = local.receive(envelope, local.pull);
-      if (taken) this.#countConsumed(address, envelope.priority);
-      else if (!local.full && isFromPool(envelope)) {
-        local.full = true;
+  #consumePrefetched(address: string, local: LocalReceiver): void {
+    local.prefetched.attach(address, (envelope) => {
+      const isConsumed = local.receive(envelope, local.isPullMode);
+      if (isConsumed) this.#countConsumed(address, envelope.priority);
+      else if (!local.isBusy && isFromPool(envelope)) {
+        local.isBusy = true;
         this.#reportSoon();
       }
-      return taken;
+      return isConsumed;
     });
   }
 
-  /** Counts a consumed message for the next report to the hub. */
-  #countConsumed(address: string, lane: Priority): void {
+  #countConsumed(address: string, priority: Priority): void {
     const local = this.#receivers.get(address);
     if (local === undefined) return;
-    local.taken[lane] += 1;
+    local.consumedByPriority[priority] += 1;
     this.#reportSoon();
   }
 
-  /**
-   * Once per event loop turn, reports the consumed messages and hands back the pool messages of full receivers. `taken` must
-   * precede `back`, because the hub counts both from the head of a lane.
-   */
   #reportSoon(): void {
-    if (this.#reporting) return;
-    this.#reporting = true;
+    if (this.#isReportScheduled) return;
+    this.#isReportScheduled = true;
     setImmediate(() => {
-      this.#reporting = false;
-      for (const [address, { taken, full, exchange }] of this.#receivers) {
-        if (taken.some((count) => count > 0)) this.#sendControl({ do: 'taken', address, counts: [...taken] });
-        taken.fill(0);
-        const back = full ? exchange.withdraw(address, isFromPool) : [];
-        if (back.length === 0) continue;
-        const counts = [0, 0, 0, 0];
-        for (const { priority } of back) counts[priority]! += 1;
-        this.#sendControl({ do: 'back', address, counts });
+      this.#isReportScheduled = false;
+      for (const [address, local] of this.#receivers) {
+        // The order matters, because the hub counts both from the head of each priority's queue.
+        this.#reportConsumed(address, local);
+        if (local.isBusy) this.#returnPoolMessages(address, local);
       }
     });
+  }
+
+  #reportConsumed(address: string, { consumedByPriority }: LocalReceiver): void {
+    if (consumedByPriority.some((count) => count > 0))
+      this.#sendControl({ do: 'taken', address, counts: [...consumedByPriority] });
+    consumedByPriority.fill(0);
+  }
+
+  #returnPoolMessages(address: string, { prefetched }: LocalReceiver): void {
+    const returned = prefetched.withdraw(address, isFromPool);
+    if (returned.length === 0) return;
+    const counts = [0, 0, 0, 0];
+    for (const { priority } of returned) counts[priority]! += 1;
+    this.#sendControl({ do: 'back', address, counts });
   }
 
   /** Sends a control message if connected. Otherwise it is dropped, since a new connection resends all attachments and joins. */

@@ -57,7 +57,7 @@ export class SocketTrust {
   }
 
   /** Creates an authenticated connection. `peer` is the host to connect to, or null on the listening side. */
-  link(socket: Line, peer: string | null, on: Pick<LinkOptions, 'onMet' | 'onRenewed' | 'onFrame'>): SocketLink {
+  link(socket: Line, peer: string | null, on: Pick<LinkOptions, 'onFirstHandshake' | 'onKeyRenewed' | 'onFrame'>): SocketLink {
     const { identity, now, onBroken } = this.#options;
     const connection = new SocketLink({
       ...on,

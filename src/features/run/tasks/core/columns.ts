@@ -1,10 +1,13 @@
-/** Applies and validates the names that the user has explained with `--column` and `--read-status`. */
+/**
+ * A table of tasks may have headers and statuses that Skein does not know. This file handles the user's mappings for them, such as
+ * `--column Headline=title` and `--read-status Shipped=done`.
+ */
 import { ATTRIBUTES, clip, type ReadOptions, type TaskProblem } from './draft.ts';
 import { normalizeFieldName } from './record-fields.ts';
 import { stateNamed } from './status.ts';
 
-/** Maps each field that a column can be to the name under which `RecordReader` reads a tracker's column of that kind. */
-const FIELDS: ReadonlyMap<string, string> = new Map([
+/** For each field that `--column` accepts, a header that the table reader already understands as that field. */
+const STANDARD_HEADERS: ReadonlyMap<string, string> = new Map([
   ['title', 'title'],
   ['text', 'description'],
   ['status', 'status'],
@@ -12,39 +15,39 @@ const FIELDS: ReadonlyMap<string, string> = new Map([
   ['parent', 'parent key'],
   ['blocks', 'blocks'],
   ...ATTRIBUTES.map((name) => [name, name] as const),
+  // These two override their entries from `ATTRIBUTES`.
   ['id', 'issue key'],
   ['needs', 'dependencies'],
   ['ignore', 'ignored'],
 ]);
 
-/** Returns the name under which a column is read. */
-export function columnField(header: string, { columns = {} }: ReadOptions): string {
+/** Replaces a header that the user has mapped with the standard one, and leaves any other as it is. */
+export function standardHeader(header: string, { columns = {} }: ReadOptions): string {
   const field = Object.entries(columns).find(([name]) => isSameName(name, header))?.[1];
-  return FIELDS.get(field ?? '') ?? header;
+  return STANDARD_HEADERS.get(field ?? '') ?? header;
 }
 
-/** Returns a column that the user has named and the header lacks. */
-export function missingColumn(header: readonly string[], { columns = {} }: ReadOptions): string | undefined {
-  return Object.keys(columns).find((name) => !header.some((cell) => isSameName(name, cell)));
+export function missingMappedColumn(headers: readonly string[], { columns = {} }: ReadOptions): string | undefined {
+  return Object.keys(columns).find((name) => !headers.some((header) => isSameName(name, header)));
 }
 
-export function namesProblem({ columns = {}, statuses = {} }: ReadOptions): TaskProblem | null {
-  const field = Object.values(columns)
+export function mappingProblem({ columns = {}, statuses = {} }: ReadOptions): TaskProblem | null {
+  const unknownField = Object.values(columns)
     .map(String)
-    .find((name) => !FIELDS.has(name));
-  if (field !== undefined)
+    .find((name) => !STANDARD_HEADERS.has(name));
+  if (unknownField !== undefined)
     return {
       line: 0,
-      what: `--column: \`${clip(field)}\` is not a field`,
-      todo: `write COLUMN=FIELD, with one of ${[...FIELDS.keys()].join(', ')}`,
+      what: `--column: \`${clip(unknownField)}\` is not a field`,
+      todo: `write COLUMN=FIELD, with one of ${[...STANDARD_HEADERS.keys()].join(', ')}`,
     };
-  const state = Object.values(statuses)
+  const unknownState = Object.values(statuses)
     .map(String)
     .find((name) => stateNamed(name) === null);
-  if (state === undefined) return null;
+  if (unknownState === undefined) return null;
   return {
     line: 0,
-    what: `--read-status: \`${clip(state)}\` is not a state`,
+    what: `--read-status: \`${clip(unknownState)}\` is not a state`,
     todo: 'write STATUS=STATE, with one of open, done, cancelled, postponed',
   };
 }

@@ -1,6 +1,6 @@
 /** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
-import { columnField, missingColumn } from './columns.ts';
+import { standardHeader, missingMappedColumn } from './columns.ts';
 import type { Outline } from './outline.ts';
 import { fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { type Field, RecordReader } from './record-reader.ts';
@@ -15,14 +15,14 @@ const PREAMBLE_ROWS_MAX = 20; // an export may have a title and filters above it
 
 /** Whether these cells are a header row, with a column from which a title can be taken. */
 export function isHeader(cells: readonly string[], options: ReadOptions = {}): boolean {
-  const names = cells.map((cell) => columnField(cell, options));
+  const names = cells.map((cell) => standardHeader(cell, options));
   return names.some((name) => fieldMeaning(name)?.meaning === 'title' || normalizeFieldName(name) === 'description');
 }
 
 export function readTable(all: readonly Row[], options: ReadOptions, diagnostics: Diagnostics): Draft[] {
   const rows = all.filter(({ cells }) => cells.some((cell) => cell.trim() !== ''));
   const countKnownColumns = ({ cells }: Row): number =>
-    isHeader(cells, options) ? cells.filter((cell) => fieldMeaning(columnField(cell, options)) !== undefined).length : 0;
+    isHeader(cells, options) ? cells.filter((cell) => fieldMeaning(standardHeader(cell, options)) !== undefined).length : 0;
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
   // The header is the first row with several known columns, or else the first row with only a title column.
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
@@ -36,13 +36,13 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
     );
     return [];
   }
-  const missing = missingColumn(header, options);
+  const missing = missingMappedColumn(header, options);
   if (missing !== undefined) {
     const what = `--column names \`${clip(missing)}\`, but the table has no such column`;
     diagnostics.problem(rows[at]!.line, what, `use one of ${clip(header.join(', '))}`);
     return [];
   }
-  const names = header.map((cell) => columnField(cell, options));
+  const names = header.map((cell) => standardHeader(cell, options));
   for (const { line } of rows.slice(0, at)) diagnostics.note(line, 'above the header row; left out');
   const reader = new RecordReader(diagnostics, options);
   for (const { line, cells } of rows.slice(at + 1)) {
@@ -90,7 +90,7 @@ export function markdownTable({ blocks, lines }: Outline, options: ReadOptions, 
   const tables = blocks.filter(({ kind, line, end }) => {
     const header = kind === 'text' && end > line + 1 ? splitCells(line) : [];
     const namesTasks =
-      header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(columnField(cell, options)))) &&
+      header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(standardHeader(cell, options)))) &&
       isHeader(header, options);
     return namesTasks && header.length > 1 && splitCells(line + 1).every((cell) => /^:?-+:?$/.test(cell));
   });

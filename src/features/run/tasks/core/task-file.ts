@@ -9,7 +9,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { type TaskReading, READINGS } from '../../../../core/protocol/runs/task-readings.ts';
-import { columnField, namesProblem } from './columns.ts';
+import { standardHeader, mappingProblem } from './columns.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {
   clip,
@@ -119,7 +119,7 @@ function draftsToTasks(
   const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
   if (conflicting !== undefined)
     return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
-  const invalid = namesProblem(options);
+  const invalid = mappingProblem(options);
   if (invalid !== null) return { ok: false, problems: [invalid] };
   try {
     const drafts = readDrafts();
@@ -221,7 +221,8 @@ function detectFormat(text: string, fileName: string, options: ReadOptions): For
 function detectDelimiter(text: string, linesMax: number, options: ReadOptions): string | null {
   for (const line of text.split('\n', linesMax)) {
     const splits = DELIMITERS.map((delimiter) => ({ delimiter, cells: line.split(delimiter) }));
-    const isName = (cell: string): boolean => /^[\s"]*[\w ]+[\s"]*$/.test(columnField(cell.slice(0, 200), options).slice(0, 80));
+    const isName = (cell: string): boolean =>
+      /^[\s"]*[\w ]+[\s"]*$/.test(standardHeader(cell.slice(0, 200), options).slice(0, 80));
     const found = splits.find(({ cells }) => cells.length > 1 && isHeader(cells.filter(isName), options));
     if (found !== undefined) return found.delimiter;
   }
