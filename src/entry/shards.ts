@@ -5,5 +5,5 @@ export { shard } from '../features/fleet/shards/shard.ts';
 export type { BidContext, FleetShardOptions, ShardHandler } from '../features/fleet/shards/types.ts';
 export type { InstanceOptions, ShardInstance } from '../features/fleet/shards/instance-types.ts';
 export { IncidentStatus } from '../features/fleet/shards/incidents.ts';
-export { capabilityContract, shardFromDefinition } from '../features/fleet/shards/from-definition.ts';
-export { offerFromFleet } from '../features/fleet/shards/from-fleet.ts';
+export { capabilityContract, shardFromDefinition } from '../compat/shards/from-definition.ts';
+export { offerFromFleet } from '../compat/shards/from-fleet.ts';

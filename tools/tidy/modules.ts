@@ -64,7 +64,8 @@ export function mayImport(from: string, to: string): boolean {
   if (to === INFERENCE_HOOK.to) return from === INFERENCE_HOOK.from;
   if (layer === 'compat') {
     // A part of `compat/` follows the rules of the feature with its name, and may import that feature.
-    const feature = from.replace('compat/', 'features/');
+    // `compat/shards` adapts shards to fleets, so its feature is the fleet.
+    const feature = name === 'shards' ? 'features/fleet' : from.replace('compat/', 'features/');
     return to === feature || mayImport(feature, to.replace('compat/', 'features/'));
   }
   if (toLayer === 'compat') return layer === 'surfaces' && toPart === undefined && !PUBLIC_API.includes(to);

@@ -3,9 +3,9 @@
  * contracts (`offers`) and for named capabilities (`work`). Its handlers request work from other shards with `need`, which
  * becomes `ctx.call` here.
  */
-import { checkArgument, InvalidOptionError, is, MessageFailedError } from '../../../core/kernel/index.ts';
-import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { checkArgument, InvalidOptionError, is, MessageFailedError } from '../../core/kernel/index.ts';
+import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
+import { type Agent, type AgentContext, NonRetryableError } from '../../features/flow/index.ts';
 import {
   capabilityOf,
   checkShardOptions,
@@ -13,8 +13,8 @@ import {
   type Shard,
   type ShardDefinition,
   type ShardWork,
-} from '../../shards/index.ts';
-import { shard } from './shard.ts';
+} from '../../features/shards/index.ts';
+import { shard } from '../../features/fleet/shards/shard.ts';
 
 const TIMEOUT_MS = 600_000; // the default deadline of `need`
 /** Options that are rejected, because ignoring one would change what the shard does or allows. */

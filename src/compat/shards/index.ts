@@ -1,0 +1,3 @@
+/** Adapters between programs written for `openShard` and fleets, one for each direction. */
+export { capabilityContract, shardFromDefinition } from './from-definition.ts';
+export { offerFromFleet } from './from-fleet.ts';
