@@ -16,6 +16,7 @@ export type {
   StreamOptions,
   UserView,
 } from '../features/flow/index.ts';
+export type { MessageMetadata } from '../core/structures/message-metadata.ts';
 export type {
   MemberToken,
   MemberTokenOptions,
