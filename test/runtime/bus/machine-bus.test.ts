@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { MachineBus, SocketHub, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { read, swap } from '../../core/ports/register.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';
@@ -30,4 +30,33 @@ it('believes what it had let in as the hub, also when it is a spoke by the time 
   await swap(register, 'hub', (await read(register, 'hub'))!.revision, JSON.stringify({ host: nameOf(CHILD), path }));
   while (verdicts.length < WAITING) await turn();
   expect([...new Set(verdicts)]).toEqual(['hub believes', 'spoke believes']);
+});
+
+it('follows a change of the hub that arrives during an election', async () => {
+  const sockets = mkdtempSync(join(tmpdir(), 'skein-machine-'));
+  const register = new SqliteRegister({ path: join(sockets, 'register.db'), realm: 'r' });
+  const shared = { now: Date.now, onUndelivered: () => {} };
+  const path = join(sockets, 'next.sock');
+  const next = new SocketHub({ ...shared, path, identity: member(CHILD).identity });
+  await next.listen();
+  const bus = await MachineBus.open({ ...shared, register, sockets, identity: member(HUB).identity });
+  onTestFinished(async () => {
+    await bus.close();
+    await next.close();
+    register.close();
+    rmSync(sockets, { recursive: true });
+  });
+  const first = await read(register, 'hub');
+  const slowRead = Promise.withResolvers();
+  vi.spyOn(register, 'read').mockImplementationOnce((_key, done) => slowRead.resolve(done));
+  await swap(register, 'hub', first.revision, JSON.stringify({ host: nameOf(CHILD), path }));
+  const answer = await slowRead.promise;
+  // The second hub resigns before the election learns of it, but still accepts connections.
+  const second = await read(register, 'hub');
+  await swap(register, 'hub', second.revision, null);
+  register.refresh();
+  answer(null, second);
+  await expect
+    .poll(() => read(register, 'hub'), { timeout: 10_000 })
+    .toMatchObject({ value: expect.stringContaining(nameOf(HUB)) });
 });

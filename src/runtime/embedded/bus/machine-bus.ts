@@ -58,7 +58,7 @@ export class MachineBus implements Bus, Membership {
   static async open(options: MachineBusOptions): Promise<MachineBus> {
     const bus = new MachineBus(options);
     await bus.#elect();
-    bus.#unwatch = options.register.watch(HUB, ({ revision }) => revision > bus.#revision && bus.#scheduleElection());
+    bus.#unwatch = options.register.watch(HUB, ({ revision }) => bus.#onHubChanged(revision));
     return bus;
   }
 
@@ -120,6 +120,13 @@ export class MachineBus implements Bus, Membership {
     if (bus instanceof SocketSpoke) return void bus.close();
     await this.#swapHubEntry(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
     await bus.close();
+  }
+
+  /** A change is reported only once, and a running election may have read the entry before it. */
+  #onHubChanged(revision: number): void {
+    if (revision <= this.#revision) return;
+    if (this.#election === null) this.#scheduleElection();
+    else void this.#election.then(() => this.#onHubChanged(revision));
   }
 
   #scheduleElection(unreachable = 0): void {
