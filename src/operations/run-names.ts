@@ -19,15 +19,22 @@ export async function chosenRun(fleet: Fleet, name: string | null | undefined): 
   return refuse('missing', 'this repository has no run yet', [], 'skein run');
 }
 
-/** The newest run that has the task, or null. The search ends at an unreadable run, which may have the task that was meant. */
-export async function newestRunWithTask(runs: Fleet, task: string): Promise<string | null> {
+/**
+ * The newest run that has the task, or null. The search ends at a run that may have the task that was meant: with null if it has no
+ * record yet, and with the cause if its records cannot be read.
+ */
+export async function newestRunWithTask(runs: Fleet, task: string): Promise<Outcome<string | null>> {
   for (const { run } of await runs.list()) {
     // oxlint-disable-next-line no-await-in-loop -- only as far back as needed
     const read = await runs.read(run);
-    if (!read.ok) return null;
-    if (read.value.view.tasks.some(({ spec }) => spec.id === task)) return run;
+    if (!read.ok) {
+      const { kind, what, details, next } = read.problem;
+      if (kind !== 'missing') break;
+      return refuse(kind, `cannot search for the task ${task}: ${what}`, details, next);
+    }
+    if (read.value.view.tasks.some(({ spec }) => spec.id === task)) return { ok: true, value: run };
   }
-  return null;
+  return { ok: true, value: null };
 }
 
 /** How a command finds the task that it was given without a run. */
@@ -50,7 +57,10 @@ export async function chosenRunForTask(
   const fitting = [...waiting, ...working]
     .filter((one) => (one.task === task || one.original === task) && (kinds?.includes(one.kind) ?? true))
     .toSorted((a, b) => Number(b.run) - Number(a.run));
-  if (fitting.length === 0) return chosenRun(runs, await newestRunWithTask(runs, task));
+  if (fitting.length === 0) {
+    const newest = await newestRunWithTask(runs, task);
+    return newest.ok ? chosenRun(runs, newest.value) : newest;
+  }
   const chosen = fitting.length === 1 ? fitting[0]! : ((await ask?.(fitting)) ?? null);
   if (chosen !== null) return { ok: true, value: chosen.run };
   const next = `put the run's number before the task, such as: ${fitting[0]!.run} ${shellWord(task)}`;

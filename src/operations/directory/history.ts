@@ -60,9 +60,11 @@ export async function explain(runs: Fleet, subject: string, named: string | null
     const messageExplanation = await explainAcrossHosts();
     const isUnknown = !messageExplanation.ok && messageExplanation.problem.kind !== 'refused';
     const earlier = isUnknown ? await newestRunWithTask(runs, subject) : null;
-    if (earlier !== null && earlier !== run) return { ...unwrap(await runs.explain(earlier, subject)), run: earlier };
+    if (earlier?.ok === true && earlier.value !== null && earlier.value !== run)
+      return { ...unwrap(await runs.explain(earlier.value, subject)), run: earlier.value };
     if (messageExplanation.ok || messageExplanation.problem.kind === 'refused' || messageExplanation.problem.details.length > 0)
       return { ...unwrap(messageExplanation), run: null };
+    if (earlier?.ok === false) return unwrap<never>(earlier);
   }
   return { ...unwrap(runExplanation), run };
 }

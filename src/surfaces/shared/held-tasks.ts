@@ -36,7 +36,7 @@ export async function namedTasks(runs: Fleet, words: readonly string[], search: 
     first.ok &&
     (words.length > 1 ||
       (await runs.list()).some((row) => row.run === first.value) ||
-      (await newestRunWithTask(runs, words[0]!)) === null);
+      (await newestRunWithTask(runs, words[0]!).then((found) => !found.ok || found.value === null)));
   const run = await (isRunNamed ? chosenRun(runs, words[0]) : chosenRunForTask(runs, undefined, words[0], search));
   if (!run.ok) return run;
   const read = await runs.read(run.value);
@@ -46,8 +46,9 @@ export async function namedTasks(runs: Fleet, words: readonly string[], search: 
   const all = view.tasks.map(({ spec }) => spec.id);
   const unknown = ids.find((id) => !all.includes(id));
   if (unknown === undefined) return { ok: true, value: { run: run.value, view, ids, isRunNamed } };
-  const isElsewhere = !isRunNamed && (await newestRunWithTask(runs, unknown)) !== null;
-  if (isElsewhere)
+  const elsewhere = isRunNamed ? null : await newestRunWithTask(runs, unknown);
+  if (elsewhere?.ok === false) return elsewhere;
+  if (elsewhere !== null && elsewhere.value !== null)
     return usage(
       `the tasks ${ids[0]} and ${unknown} belong to different runs`,
       `give the command only ${ids.filter((id) => all.includes(id)).join(' ')}, and then repeat it with the rest`,

@@ -65,6 +65,17 @@ it('a question is answered after the run has ended, and a landed task takes anot
   await expect.poll(holders, { timeout: 30_000 }).toBe('');
 });
 
+it('the search for a task names the unreadable run at which it ends', TIMEOUT, async () => {
+  const top = repository('unreadable-run', FILES);
+  await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+  await typed(top, 'run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', ASKING);
+  writeFileSync(join(top, '.skein/runs/1/store.db'), 'this is not a database, and it is long enough to tell');
+  const unreadable = { code: 4, what: expect.stringContaining('the records of run 1 cannot be read') };
+  for (const command of ['logs m', 'explain m', 'reply m -m x', 'approve m', 'approve n m'])
+    expect.soft(await typed(top, ...command.split(' ')), command).toMatchObject(unreadable);
+  expect(await typed(top, 'logs', 'n')).toMatchObject({ code: 0, run: '2' });
+});
+
 it('a task is found in the newest run that has it, and piped output can be text', TIMEOUT, async () => {
   const top = repository('earlier-run', FILES);
   await typed(top, 'run', ...FLAGS, '--agent', ASKING);

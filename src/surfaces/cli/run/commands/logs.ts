@@ -94,9 +94,11 @@ export async function selectRunAndTask(
   if (first === undefined || second !== undefined) return withTask(await read(first), second ?? null);
   const findTask = async (): Promise<Outcome<Selection>> => {
     const newest = withTask(await read(undefined), first);
-    const run = newest.ok || !searchesEarlierRuns ? null : await newestRunWithTask(runs, first);
-    if (run === null) return newest;
-    const earlier = withTask(await read(run), first);
+    if (newest.ok || !searchesEarlierRuns) return newest;
+    const run = await newestRunWithTask(runs, first);
+    if (!run.ok) return run;
+    if (run.value === null) return newest;
+    const earlier = withTask(await read(run.value), first);
     return earlier.ok ? { ok: true, value: { ...earlier.value, isEarlierRun: true } } : earlier;
   };
   if (!runNumber(first).ok) return findTask();
