@@ -1,6 +1,6 @@
 /**
  * Looks up presets, the agent programs that Skein knows by name. To add one, declare its name and output format in
- * core/protocol/run-options.ts, write its file in programs/, and list it here.
+ * core/protocol/runs/run-options.ts, write its file in programs/, and list it here.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
