@@ -54,7 +54,7 @@ export function workToContinue({ work: stored, summary }: TaskWorkState): Stored
   const isBranchUnchanged = lastRound.completion === summary?.completion;
   if (isBranchUnchanged || lastRound.notes.includes(OUTDATED_NOTE)) return stored;
   const outdatedRound = { ...lastRound, notes: [...lastRound.notes, OUTDATED_NOTE] };
-  return { ...stored, rounds: stored.rounds.with(-1, outdatedRound) };
+  return { ...stored, rounds: [...stored.rounds.slice(0, -1), outdatedRound] };
 }
 
 export async function restoreReproductionFiles(places: Places, state: TaskWorkState, run: string): Promise<void> {
