@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, DropDead, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
+import { HOST_TABLES } from '../../../core/host/tables.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
@@ -18,6 +19,7 @@ import { type ErasableStore, sqliteErasable } from '../../../runtime/embedded/st
 import { type ErasedParts, journalParts } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError } from '../../../runtime/embedded/store/reading.ts';
+import { SHARD_TABLES } from '../../shards/core/tables.ts';
 import type { Redaction } from '../../shards/index.ts';
 import { type FleetShard, USER_MARK, userOfCaller } from '../embedded/fleet-shard.ts';
 import { shardName } from '../names.ts';
@@ -28,15 +30,9 @@ import { scanRecords } from './user-data.ts';
 const REALM = 'fleet';
 const OPEN_POLLS = 100;
 const NEEDS: TableName = [shards.FLEET_ACTOR, shards.NEED_TABLE];
-const DUTIES: TableName = [shards.FLEET_ACTOR, shards.DUTY_TABLE];
-const TABLES: readonly TableName[] = [
-  NEEDS,
-  DUTIES,
-  [HOST_ACTOR, 'outbox'],
-  [HOST_ACTOR, 'peer-outbox'],
-  [HOST_ACTOR, 'activity'],
-  [HOST_ACTOR, DEAD_TABLE],
-];
+const REQUEST_TABLES = ownedTables(shards.FLEET_ACTOR, SHARD_TABLES);
+/** Unlike a partition, a shard also sends to other hosts. */
+const TABLES: readonly TableName[] = [...REQUEST_TABLES, ...ownedTables(HOST_ACTOR, HOST_TABLES), [HOST_ACTOR, 'peer-outbox']];
 /** Matches only Skein's own field, because a shard stores a payload as a string, in which quotes are escaped. */
 const CALLER = /"caller":"([^"]*)"/g;
 const PAYLOAD_FILE = /(?<!\\)"file:(\d+-[0-9a-f]{8}-[0-9a-f]{64}\.json)"/g;
@@ -160,7 +156,7 @@ async function eraseRequests(
 /** The ids of the requests that name the user, in the records or in the journal. */
 async function findRequests(store: ErasableStore, namesUser: (text: string) => boolean): Promise<Set<string>> {
   const ids = new Set<string>();
-  for (const table of [NEEDS, DUTIES])
+  for (const table of REQUEST_TABLES)
     for await (const { key, value } of scanRecords(store, table)) if (namesUser(value)) ids.add(key); // oxlint-disable-line no-await-in-loop -- two tables
   for await (const page of store.journal())
     for (const row of page.filter(
@@ -177,6 +173,10 @@ async function findRequests(store: ErasableStore, namesUser: (text: string) => b
 /** The records are verified against the deletions and the last writes. By now, those have ids and none of the user's data. */
 async function isNeeded(store: ErasableStore, { room, table, key, value }: RecordWrite): Promise<boolean> {
   return value === null || (await store.records({ room, table, keys: [key] }))[0]?.value === value;
+}
+
+function ownedTables(actor: string, tables: Readonly<Record<string, { readonly owner: string }>>): TableName[] {
+  return Object.entries(tables).flatMap(([table, { owner }]) => (owner === 'none' ? [] : [[actor, table] as const]));
 }
 
 function isOpen({ table, value }: StoredWrite): boolean {

@@ -20,16 +20,7 @@
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type {
-  Context,
-  Draft,
-  Effects,
-  Actor,
-  ActorInput,
-  AuditEntry,
-  LocalInput,
-  StoredRecord,
-} from '../../../core/ports/index.ts';
+import type { Context, Draft, Actor, ActorInput, AuditEntry, LocalInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
 import type { AccessRules } from './access.ts';
@@ -41,6 +32,7 @@ import { Needs } from './needs.ts';
 import { requestChecksum } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
+import type { ShardEffects } from './tables.ts';
 
 // How many of the latest deltas per peer are remembered in `#sentDeltas`; older undelivered ones become dead letters.
 const TRACKED_DELTAS_MAX = 32;
@@ -169,7 +161,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     this.#needs = new Needs({ me, group, timing: this.#timing, roster: this.#roster, ownOffer, mode });
   }
 
-  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+  load(records: Iterable<StoredRecord>, now: Millis, out: ShardEffects): void {
     const all = [...records];
     this.#loadedAt = now;
     this.#duties.load(all.filter(({ table }) => table === fleet.DUTY_TABLE));
@@ -183,7 +175,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
-  handle(input: ActorInput | LocalInput, ctx: Context, out: Effects): void {
+  handle(input: ActorInput | LocalInput, ctx: Context, out: ShardEffects): void {
     if (input.kind === 'local') return redact(input.requests, out);
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#onMessage(input.envelope, turn);
@@ -525,7 +517,7 @@ function parsePermille(ratio: string): number {
   return Math.round(Number(ratio) * 1000);
 }
 
-function redact(redactions: readonly Redaction[], out: Effects): void {
+function redact(redactions: readonly Redaction[], out: ShardEffects): void {
   for (const { key, record, entry } of redactions) {
     if (record !== undefined) out.put(fleet.NEED_TABLE, key, record);
     if (entry !== undefined) out.audit(entry);

@@ -9,4 +9,5 @@ export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from '.
 export type { GrowthRules } from './autoscaler.ts';
 export { requestChecksum } from './request-checksum.ts';
 export { rankBids } from './roster.ts';
+export type { SHARD_TABLES } from './tables.ts';
 export { FLEET_TIMING, type FleetTiming } from './turn.ts';

@@ -3,12 +3,13 @@
  * long-lived process that offers work to its peers and requests work from them.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects } from '../../../core/ports/index.ts';
+import type { Context } from '../../../core/ports/index.ts';
+import type { ShardEffects } from './tables.ts';
 
 export interface Turn {
   readonly now: Millis;
   readonly ctx: Context;
-  readonly out: Effects;
+  readonly out: ShardEffects;
 }
 
 export interface FleetTiming {
