@@ -14,7 +14,7 @@ import type { BackupOptions, BackupReport, RestoreOptions, RestoreReport } from 
 import type { LetterQuery, LetterStores } from './dead-letters.ts';
 import type { EntryProofReport, LedgerSource, Period, Postmortem, PrunedHost } from './ledger/index.ts';
 import type { Metrics } from './metrics.ts';
-import type { Fleet } from './repo/index.ts';
+import type { Runs } from './repo/index.ts';
 import type { SpendingRange, SpendingSheet } from './spending-sources.ts';
 import type { Status } from './status.ts';
 import type {
@@ -34,10 +34,10 @@ export interface DirectoryDeployment extends Storage {
   readonly kind: 'directory';
   readonly home: string;
   /**
-   * Opens the coding runs of the repository (`Fleet` is the earlier name of `Runs`). Without a repository, the list of runs is
+   * Opens the coding runs of the repository. Without a repository, the list of runs is
    * empty.
    */
-  runs(): Promise<Fleet>;
+  runs(): Promise<Runs>;
 }
 
 /**

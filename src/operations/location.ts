@@ -6,7 +6,7 @@ import type { ConnectClusterOptions } from '../features/fleet/index.ts';
 import { locateHome } from '../platform/home-location.ts';
 import type { Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
-import type { Fleet, OpenFleet } from './repo/index.ts';
+import type { Runs, OpenRuns } from './repo/index.ts';
 
 /**
  * Cluster settings from flags and environment variables. `store` is the database URL. Without it, the connection settings come
@@ -24,7 +24,7 @@ export interface Location {
   /** Whether runs are looked up in the repository around `cwd`, regardless of `home`. */
   readonly hasRuns: boolean;
   readonly cluster?: ClusterSettings;
-  readonly openRepository: OpenFleet;
+  readonly openRepository: OpenRuns;
 }
 
 export function namesRun(word: string | null | undefined): boolean {
@@ -33,9 +33,9 @@ export function namesRun(word: string | null | undefined): boolean {
 
 /**
  * Opens the halts, ledgers and runs of the state directory, which may be outside any git repository. `isForRun` is true if the
- * command names a run. `Fleet` is the earlier name of `Runs`.
+ * command names a run.
  */
-export async function openDirectory(location: Location, isForRun: boolean): Promise<Outcome<Fleet>> {
+export async function openDirectory(location: Location, isForRun: boolean): Promise<Outcome<Runs>> {
   const { cwd, env, openRepository } = location;
   if (location.hasRuns && isForRun) {
     const repository = await openRepository(cwd); // a run belongs to its repository, even if another `.skein` is nearer

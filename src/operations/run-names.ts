@@ -2,7 +2,7 @@
 import type { Outcome } from '../platform/index.ts';
 import { refuse } from '../platform/problem.ts';
 import { shellWord } from '../core/kernel/shell-quote.ts';
-import type { Fleet, TaskKind, TaskOutline } from './repo/index.ts';
+import type { Runs, TaskKind, TaskOutline } from './repo/index.ts';
 
 /** Parses a run name. `12`, `run/12` and `skein/12` are the same run. */
 export function runNumber(name: string): Outcome<string> {
@@ -12,9 +12,9 @@ export function runNumber(name: string): Outcome<string> {
 }
 
 /** The run that was named, else the newest. */
-export async function chosenRun(fleet: Fleet, name: string | null | undefined): Promise<Outcome<string>> {
+export async function chosenRun(runs: Runs, name: string | null | undefined): Promise<Outcome<string>> {
   if (name !== undefined && name !== null) return runNumber(name);
-  const newest = (await fleet.list())[0];
+  const newest = (await runs.list())[0];
   if (newest !== undefined) return { ok: true, value: newest.run };
   return refuse('missing', 'this repository has no run yet', [], 'skein run');
 }
@@ -23,7 +23,7 @@ export async function chosenRun(fleet: Fleet, name: string | null | undefined): 
  * The newest run that has the task, or null. The search ends at a run that may have the task that was meant: with null if it has no
  * record yet, and with the cause if its records cannot be read.
  */
-export async function newestRunWithTask(runs: Fleet, task: string): Promise<Outcome<string | null>> {
+export async function newestRunWithTask(runs: Runs, task: string): Promise<Outcome<string | null>> {
   for (const { run } of await runs.list()) {
     // oxlint-disable-next-line no-await-in-loop -- only as far back as needed
     const read = await runs.read(run);
@@ -47,7 +47,7 @@ export interface TaskSearch {
 
 /** The run that was named, else the one in which the task fits `search`, else the newest that has the task, else the newest. */
 export async function chosenRunForTask(
-  runs: Fleet,
+  runs: Runs,
   name: string | null | undefined,
   task: string | undefined,
   { kinds, ask }: TaskSearch = {},

@@ -4,14 +4,14 @@ import type { FlowSnapshot } from '../features/flow/index.ts';
 import type { ShardsReading } from '../features/shards/index.ts';
 import type { HaltRow } from '../platform/index.ts';
 import type { Attention, HostState, NodeHealth } from './attention.ts';
-import type { Fleet } from './repo/index.ts';
+import type { Runs } from './repo/index.ts';
 
 export type Status = DirectoryStatus | FleetStatus;
 
 /** The status of a state directory, which has a run, hosts or both. */
 export interface DirectoryStatus {
   readonly kind: 'directory';
-  readonly runs: Fleet;
+  readonly runs: Runs;
   /** The run that was named, or else the newest. */
   readonly run: string | null;
   readonly hosts: HostsStatus | null;

@@ -33,7 +33,7 @@ export async function skein(cluster, args, { terminal = false } = {}) {
     stderr: stream('stderr'),
     now: Date.now,
     ask: async () => null,
-    openFleet,
+    openRuns: openFleet,
   });
   return { code, ...streams, json: streams.stdout.startsWith('{') ? JSON.parse(streams.stdout) : null };
 }

@@ -5,16 +5,16 @@ import { locateHome } from '../../platform/home-location.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { DirectoryDeployment } from '../deployment.ts';
 import type { Location } from '../location.ts';
-import type { Fleet } from '../repo/index.ts';
+import type { Runs } from '../repo/index.ts';
 import type { Directory } from './directory.ts';
 import { directoryHalts } from './halts.ts';
 
 export function directoryDeployment(
   location: Location,
   home: string,
-  { runs, moved = [] }: { readonly runs?: Fleet; readonly moved?: readonly string[] } = {},
+  { runs, moved = [] }: { readonly runs?: Runs; readonly moved?: readonly string[] } = {},
 ): DirectoryDeployment {
-  const openRuns = async (): Promise<Fleet> => runs ?? unwrap(await location.openRepository(location.cwd, { home }));
+  const openRuns = async (): Promise<Runs> => runs ?? unwrap(await location.openRepository(location.cwd, { home }));
   const directory: Directory = { location, home, moved, runs: openRuns };
   const status = () => import('./status.ts');
   const flows = () => import('./flows.ts');

@@ -6,7 +6,7 @@ import type { HaltReport, ResumeReport } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
 import { participantName } from '../halt-text.ts';
-import type { Fleet } from '../repo/index.ts';
+import type { Runs } from '../repo/index.ts';
 import { resumeTerms } from '../resume-terms.ts';
 import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
@@ -16,8 +16,8 @@ const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|age
 
 export function directoryHalts(directory: Directory): HaltControl {
   const { home, runs } = directory;
-  // The repository's runs (`Fleet` is their earlier name), acting in the name of `person` if given.
-  const runsFor = async (person: string | undefined): Promise<Fleet> =>
+  // The repository's runs, acting in the name of `person` if given.
+  const runsFor = async (person: string | undefined): Promise<Runs> =>
     person === undefined ? runs() : (await import('../repo/open.ts')).actingFor(await runs(), person);
   return {
     async order(request, person) {
@@ -27,10 +27,10 @@ export function directoryHalts(directory: Directory): HaltControl {
     active: async () => unwrap(haltsIn(home).listReadOnly()),
     list: async () => unwrap(await (await runs()).halts()),
     async resume(ids, reason, { key, person }) {
-      const fleet: Fleet = await runsFor(person);
+      const runs: Runs = await runsFor(person);
       const reports: ResumeReport[] = [];
       // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
-      for (const id of ids) reports.push(unwrap(await fleet.resumeHalt(id, reason, key)));
+      for (const id of ids) reports.push(unwrap(await runs.resumeHalt(id, reason, key)));
       return reports;
     },
     plan: (scope) => planHalt(home, scope),

@@ -8,7 +8,7 @@ import type { Explanation, Outcome } from '../../platform/index.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
 import { FLOW_HOST } from '../host-names.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
-import type { Fleet } from '../repo/index.ts';
+import type { Runs } from '../repo/index.ts';
 import { chosenRun, newestRunWithTask } from '../run-names.ts';
 import type { VerifyRequest, Verification, Explained } from '../types.ts';
 import type { Directory } from './directory.ts';
@@ -42,13 +42,13 @@ export async function prove(directory: Directory, ledger: string | null, index: 
 }
 
 /**
- * Explains a halt, a task or a message. `runs` are the repository's runs (`Fleet` is their earlier name).
+ * Explains a halt, a task or a message. `runs` are the repository's runs.
  * - A halt id is looked up across all hosts, and so is a message id if no run is `named`.
  * - If a run is `named`, any other `subject` is looked up there.
  * - Otherwise it is tried as a task of the newest run, then as an idempotency key across all hosts, and then as a task of an
  * earlier run.
  */
-export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
+export async function explain(runs: Runs, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
   if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject)))
     return { ...unwrap(await explainAcrossHosts()), run: null };
@@ -70,7 +70,7 @@ export async function explain(runs: Fleet, subject: string, named: string | null
 }
 
 /** Resolves what the user typed to a run number or a ledger name. A plain name that is not a run is taken as a fleet's name. */
-async function resolveLedgerName(runs: Fleet, typedName: string | null): Promise<string> {
+async function resolveLedgerName(runs: Runs, typedName: string | null): Promise<string> {
   const name = typedName === null ? null : storedName(typedName);
   if (name !== null && NOT_A_RUN.test(name)) return name;
   const run = await chosenRun(runs, typedName);

@@ -2,9 +2,9 @@
 // oxlint-disable-next-line import/no-unassigned-import -- registers the schema validator for the code that this file loads
 import '../../runtime/embedded/schema-library.ts';
 import { parentPort, workerData } from 'node:worker_threads';
-import { openFleet } from '../repo/open.ts';
+import { openRuns } from '../repo/open.ts';
 
 const { home, against } = workerData as { readonly home: string; readonly against: string | null };
-const opened = await openFleet(home, { home });
+const opened = await openRuns(home, { home });
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread's port has no origin
 parentPort!.postMessage(opened.ok ? await opened.value.verifyAll(against) : opened);

@@ -1,14 +1,14 @@
 /**
- * Validates the arguments of the methods of `Runs` (`Fleet` is its earlier name), so that a wrong type rejects with
+ * Validates the arguments of the methods of `Runs`, so that a wrong type rejects with
  * `InvalidOptionError`.
  *
  * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and returns an error if the value
  * is invalid, so `a ?? b` yields the first error. `is` has the functions that build rules.
  */
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
-import type { Fleet } from './types.ts';
+import type { Runs } from './types.ts';
 
-type Method = { [K in keyof Fleet]: Fleet[K] extends (...args: never[]) => unknown ? K : never }[keyof Fleet];
+type Method = { [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never }[keyof Runs];
 
 const text = is.string;
 const maybeText = is.optional(is.nullable(is.string));
@@ -194,9 +194,9 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
 };
 
 /** Returns a copy of `fleet` whose methods check their arguments against `RULES` first. */
-export function withCheckedArguments(fleet: Fleet): Fleet {
+export function withCheckedArguments(runs: Runs): Runs {
   const methods = Object.entries(RULES).map(([name, rules]) => {
-    const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
+    const method = runs[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
     const checked = async (...args: readonly unknown[]): Promise<unknown> => {
       for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
       // A parameter with the rule `maybeText` gets null if its argument was omitted.
@@ -204,5 +204,5 @@ export function withCheckedArguments(fleet: Fleet): Fleet {
     };
     return [name, checked];
   });
-  return { ...fleet, ...(Object.fromEntries(methods) as Partial<Fleet>) };
+  return { ...runs, ...(Object.fromEntries(methods) as Partial<Runs>) };
 }

@@ -2,6 +2,6 @@
 export { actingFor, listTasks, openFleet, openRuns, usingMemory } from './open.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
-export type { Fleet, OpenFleet, Runs } from './types.ts';
+export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';
 export type { TaskKind, TaskOutline } from './run-outline.ts';
 export type { TaskList, WaitingTask } from './task-list.ts';

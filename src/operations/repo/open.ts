@@ -14,7 +14,7 @@ import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
-import type { Fleet, OpenFleet, Runs } from './types.ts';
+import type { OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { dismiss, land, publish, publishTasks, recordSent } from './land.ts';
 import type { TaskList } from './task-list.ts';
@@ -65,7 +65,7 @@ async function open(caller: string, cwd: string, options: { readonly home?: stri
   };
 }
 
-async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
+async function openRepository(cwd: string): Promise<Outcome<Runs>> {
   const io: GitIo = { exec: direct };
   const found = await locateRepository(io, cwd);
   if (!found.ok) return refuse('missing', found.message, [], found.todo);
@@ -78,36 +78,36 @@ async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
   return { ok: true, value: createRuns({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
 }
 
-/** The `Site` (repository, paths and halts) behind each `Runs` object. `Fleet` is the earlier name of `Runs`. */
-const sites = new WeakMap<Fleet, Site>();
+/** The `Site` (repository, paths and halts) behind each `Runs` object. */
+const sites = new WeakMap<Runs, Site>();
 
 /**
  * Returns a `Runs` for the same directory that attributes its halt orders to `person`. A server uses it to sign on a user's
  * behalf.
  */
-export function actingFor(fleet: Fleet, person: string): Fleet {
-  const site = sites.get(fleet);
-  return site === undefined ? fleet : createRuns({ ...site, halts: new Halts(site.places, person) });
+export function actingFor(runs: Runs, person: string): Runs {
+  const site = sites.get(runs);
+  return site === undefined ? runs : createRuns({ ...site, halts: new Halts(site.places, person) });
 }
 
 /** Returns a view of the same repository in which runs use `memory` instead of the repository's own memory. */
-export function usingMemory(runs: Fleet, memory: AgentMemory): Fleet {
+export function usingMemory(runs: Runs, memory: AgentMemory): Runs {
   return createRuns({ ...sites.get(runs)!, memory });
 }
 
 /** Records sent notifications in the run's ledger. Returns a warning if that failed. */
-export function recordNotifications(runs: Fleet, run: string, sent: Parameters<typeof recordSent>[2]): Promise<string[]> {
+export function recordNotifications(runs: Runs, run: string, sent: Parameters<typeof recordSent>[2]): Promise<string[]> {
   return recordSent(sites.get(runs)!, run, sent);
 }
 
 /** Lists the tasks that need a person: those of all runs, or of `only` one. */
-export async function listTasks(runs: Fleet, only?: string): Promise<TaskList> {
+export async function listTasks(runs: Runs, only?: string): Promise<TaskList> {
   const places = repositoryPlaces(runs.repository, process.env, runs.home);
   const site = { io: { exec: direct }, repository: runs.repository, hasGit: true, places, halts: new Halts(places) };
   return (await import('./task-list.ts')).readTaskList(sites.get(runs) ?? site, only);
 }
 
-function createRuns(site: Site): Fleet {
+function createRuns(site: Site): Runs {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status` and `halt` must start quickly.
   const loadRunStart = () => import('./run-start.ts');

@@ -189,4 +189,5 @@ export interface Runs {
 export type Fleet = Runs;
 
 /** Finds the repository around a directory, or opens the state directory `home`. */
-export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Fleet>>;
+export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Runs>>;
+export type OpenRuns = OpenFleet;

@@ -3,7 +3,7 @@
  * runs only when a command first needs it.
  */
 import { readFileSync } from 'node:fs';
-import type { OpenFleet } from '../../operations/repo/index.ts';
+import type { OpenRuns } from '../../operations/repo/index.ts';
 import { main } from './main.ts';
 import type { Surface, Terminal } from '../shared/surface.ts';
 
@@ -28,9 +28,9 @@ function terminal(stream: NodeJS.WriteStream): Terminal {
 }
 
 /**
- * The `Surface` of this process. Despite its name, `openFleet` opens the runs of a repository; pass it to replace the default.
+ * The `Surface` of this process. Pass `openRuns` to replace the default.
  */
-export function processSurface(openFleet?: OpenFleet): Surface {
+export function processSurface(openRuns?: OpenRuns): Surface {
   const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string };
   return {
     stdout: terminal(process.stdout),
@@ -39,7 +39,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     cwd: process.cwd(),
     platform: process.platform,
     versions: { skein: version, node: process.versions.node, platform: `${process.platform}-${process.arch}` },
-    openFleet: openFleet ?? (async (cwd, options) => (await import('../../operations/repo/open.ts')).openFleet(cwd, options)),
+    openRuns: openRuns ?? (async (cwd, options) => (await import('../../operations/repo/open.ts')).openRuns(cwd, options)),
     packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
     async ask(question, onClose = '') {
@@ -70,13 +70,13 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 }
 
 /** Runs the command in `process.argv`, and exits the process with its code. */
-export async function start(openFleet?: OpenFleet): Promise<void> {
+export async function start(openRuns?: OpenRuns): Promise<void> {
   // The long-running `skein watch` restarts itself with allocator settings that use less memory. Skip that for a program that
-  // passes its own `openFleet`, because it has already done work that a restart would repeat.
-  if (process.argv[2] === 'watch' && openFleet === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
+  // passes its own `openRuns`, because it has already done work that a restart would repeat.
+  if (process.argv[2] === 'watch' && openRuns === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
   if (Object.keys(process.env).some((name) => /^https?_proxy$/i.test(name)))
     (await import('../../platform/proxy.ts')).followProxyVariables();
-  const surface = processSurface(openFleet);
+  const surface = processSurface(openRuns);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
     (await import('../../platform/heap-growth.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);

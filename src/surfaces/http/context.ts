@@ -1,7 +1,7 @@
 /** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
 import type { FleetConnection } from '../../features/fleet/index.ts';
 import { type ClusterSettings, Deployments, Resources } from '../../operations/index.ts';
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
 import { Calls, parseJsonOrNull } from '../shared/calls.ts';
 import type { Surface } from '../shared/surface.ts';
@@ -30,8 +30,8 @@ export interface ApiContext {
   readonly basePath: string;
   /** The state directory and its cluster, for the functions of `operations/`. */
   readonly deployments: Deployments;
-  /** The handle to all runs of the git repository (`Fleet` is the name of its type), or null outside a repository. */
-  repository(): Promise<Fleet | null>;
+  /** The handle to all runs of the git repository, or null outside a repository. */
+  repository(): Promise<Runs | null>;
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
@@ -55,7 +55,7 @@ export function openContext({
   basePath = '',
 }: ContextOptions): ApiContext & { close(): Promise<void> } {
   const resources = new Resources();
-  const { cwd, openFleet: openRepository } = surface;
+  const { cwd, openRuns: openRepository } = surface;
   const deployments = new Deployments({ cwd, env: surface.env, home, create: true, hasRuns, cluster, openRepository });
   const calls = new Calls(surface.cwd);
   // The environment of the child processes that `command` starts, without the server's own secrets.
@@ -75,7 +75,7 @@ export function openContext({
     async repository() {
       if (!hasRuns || performance.now() < noRepositoryUntil) return null;
       try {
-        return await resources.get('repository', async () => unwrap(await surface.openFleet(surface.cwd)));
+        return await resources.get('repository', async () => unwrap(await surface.openRuns(surface.cwd)));
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         noRepositoryUntil = performance.now() + GIT_RETRY_MS;

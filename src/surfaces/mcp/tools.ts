@@ -104,7 +104,7 @@ export const TOOLS: readonly Tool[] = [
         : statusDocument(await withTarget(context, hostTarget(of), (one) => one.status(of)), context.surface),
   ),
   tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), async (_, { surface }) =>
-    runsDocument(await unwrap(await surface.openFleet(surface.cwd)).list()),
+    runsDocument(await unwrap(await surface.openRuns(surface.cwd)).list()),
   ),
   tool(
     'plan',

@@ -1,7 +1,7 @@
 /** Records what the HTTP API answers about one run, so that the console's views can show that run without a server. */
 import { errorMessage } from '../../core/kernel/errors.ts';
 import type { RunView } from '../../features/run/index.ts';
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import { type ApiContext, openContext } from '../http/context.ts';
 import type { ApiRequest } from '../http/route.ts';
 import { runReader } from '../http/routes/runs/runs-data.ts';
@@ -35,9 +35,9 @@ interface Page<T> {
   readonly next?: string | null;
 }
 
-export async function recordRun(runs: Fleet, view: RunView, surface: Surface): Promise<ReportData> {
+export async function recordRun(runs: Runs, view: RunView, surface: Surface): Promise<ReportData> {
   const { run } = view.run.spec;
-  const context = openContext({ surface: { ...surface, openFleet: async () => ({ ok: true, value: runs }) }, home: runs.home });
+  const context = openContext({ surface: { ...surface, openRuns: async () => ({ ok: true, value: runs }) }, home: runs.home });
   try {
     (await runReader(context))!.pin(run, { view, live: false, asOf: view.run.endedAt ?? surface.now(), runId: undefined });
     const recorder = new Recorder(context);

@@ -3,7 +3,7 @@
  * they read. A failure never fails the run; it is returned as a note.
  */
 import { hash } from 'node:crypto';
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import type { Surface } from '../shared/surface.ts';
@@ -12,7 +12,7 @@ import type { ReportData } from './record.ts';
 
 export type SavedReport = { readonly path: string; readonly note: null } | { readonly path: null; readonly note: string };
 
-export async function keepReport(runs: Fleet, summary: RunSummary, view: RunView, surface: Surface): Promise<SavedReport> {
+export async function keepReport(runs: Runs, summary: RunSummary, view: RunView, surface: Surface): Promise<SavedReport> {
   try {
     const data = await (await import('./record.ts')).recordRun(runs, view, surface);
     const saved = await runs.keepReport(summary.run, await reportPage(summary, data));

@@ -1,5 +1,5 @@
 /** Finds the tasks that the arguments of `skein review`, `approve`, `reject`, `land` and `pr` name. */
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import { chosenRun, chosenRunForTask, newestRunWithTask, runNumber, type TaskSearch } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
@@ -30,7 +30,7 @@ export interface HeldTasks {
  * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists,
  * and a task has that id. Without a run, the first task is searched for. Without either, the run is the newest.
  */
-export async function namedTasks(runs: Fleet, words: readonly string[], search: TaskSearch): Promise<Outcome<NamedTasks>> {
+export async function namedTasks(runs: Runs, words: readonly string[], search: TaskSearch): Promise<Outcome<NamedTasks>> {
   const first = runNumber(words[0] ?? '');
   const isRunNamed =
     first.ok &&
@@ -66,12 +66,12 @@ export function namedRecords({ view, ids }: NamedTasks): work.TaskRecord[] {
   return view.tasks.filter(({ spec }) => wanted.has(spec.id));
 }
 
-export async function heldRecords({ repository }: Fleet, view: RunView): Promise<work.TaskRecord[]> {
+export async function heldRecords({ repository }: Runs, view: RunView): Promise<work.TaskRecord[]> {
   const dismissed = await dismissedTasks(repository, view);
   return view.tasks.filter(({ spec, state }) => state === 'held' && !dismissed.has(spec.id));
 }
 
-export async function heldTasks(runs: Fleet, words: readonly string[], ask?: TaskSearch['ask']): Promise<Outcome<HeldTasks>> {
+export async function heldTasks(runs: Runs, words: readonly string[], ask?: TaskSearch['ask']): Promise<Outcome<HeldTasks>> {
   const found = await namedTasks(runs, words, { kinds: ['change'], ...(ask && { ask }) });
   if (!found.ok) return found;
   const { run, view, ids } = found.value;

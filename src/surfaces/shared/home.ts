@@ -1,6 +1,6 @@
 /** The state directory of an operating command, from `--home`, `SKEIN_HOME` or the working directory. */
 import { type Location, namesRun, openDirectory } from '../../operations/location.ts';
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { Parsed } from './flags.ts';
@@ -12,10 +12,10 @@ export function resolveHome(flags: Parsed, surface: Surface, { create = false } 
 }
 
 /**
- * Opens the handle (of the type `Fleet`) to the halts, ledgers and runs of the state directory, which may be outside any git
+ * Opens the handle to the halts, ledgers and runs of the state directory, which may be outside any git
  * repository.
  */
-export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Fleet>> {
+export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Runs>> {
   return openDirectory(
     { ...locationFromFlags(flags, surface), create },
     isForRun || namesRun(flags.text('run') ?? flags.words[0]),
@@ -23,8 +23,8 @@ export function openState(flags: Parsed, surface: Surface, { create = false, isF
 }
 
 /** The `Location` that the flags and the environment describe, without cluster settings. */
-export function locationFromFlags(flags: Parsed, { cwd, env, openFleet }: Surface): Location {
-  return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openFleet };
+export function locationFromFlags(flags: Parsed, { cwd, env, openRuns }: Surface): Location {
+  return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openRuns };
 }
 
 export function isHomeNamed(flags: Parsed, surface: Surface): boolean {

@@ -1,5 +1,5 @@
 /** Reads a run from another process, and builds the same summary that the run itself prints, together with whether it is live. */
-import type { Fleet } from '../../operations/repo/index.ts';
+import type { Runs } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
 import type { RunReading } from '../../features/run/index.ts';
 import type { RunSummary } from './schema.ts';
@@ -13,7 +13,7 @@ export interface RunStatus {
   readonly halts: readonly HaltRow[];
 }
 
-export async function readRun(runs: Fleet, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<RunStatus>> {
+export async function readRun(runs: Runs, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<RunStatus>> {
   const found = await runs.read(run);
   if (!found.ok) return found;
   const reading = found.value;

@@ -12,7 +12,7 @@ import type { RunView } from '../../features/run/index.ts';
 import { taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
 import type { Deployment, StoredApprovals } from '../../operations/index.ts';
-import type { Fleet, WaitingTask } from '../../operations/repo/index.ts';
+import type { Runs, WaitingTask } from '../../operations/repo/index.ts';
 import { listTasks } from '../../operations/repo/open.ts';
 import type { TaskSearch } from '../../operations/run-names.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
@@ -76,7 +76,7 @@ export async function readReview(
 }
 
 /** `document` has the diff of the commit that would land or, if the task has none, that of its last change. */
-async function describeChange(runs: Fleet, view: RunView, record: work.TaskRecord) {
+async function describeChange(runs: Runs, view: RunView, record: work.TaskRecord) {
   const { run } = view.run.spec;
   const task = taskDocument(run, record);
   const { id, title, needsReview = [], flagged, verdicts, evidence } = task;

@@ -5,7 +5,7 @@
  */
 import { withDisplayNames } from '../../core/structures/plain-names.ts';
 import type { SkeinFile } from '../../features/run/config/index.ts';
-import type { OpenFleet } from '../../operations/repo/index.ts';
+import type { OpenRuns } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
 import type { Outcome, Problem, ProblemError } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
@@ -27,8 +27,7 @@ export interface Surface {
   readonly cwd: string;
   readonly platform: string;
   readonly versions: RunSummary['versions'];
-  /** Opens the handle to all runs of a git repository. Despite its name, it does not open a fleet. */
-  readonly openFleet: OpenFleet;
+  readonly openRuns: OpenRuns;
   /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
   now(): number;

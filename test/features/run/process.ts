@@ -122,7 +122,7 @@ export async function typedHere(
     platform: process.platform,
     versions: { skein: '0.0.0', node: process.versions.node, platform: process.platform },
     packs: async () => [],
-    openFleet,
+    openRuns: openFleet,
     now: () => Date.now(),
     ask: async () => null,
     every: () => () => {},

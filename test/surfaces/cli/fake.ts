@@ -372,7 +372,7 @@ export function skein(args: readonly string[], setting: Setting = {}): Call {
     cwd,
     platform: 'linux',
     versions: { skein: '0.1.0', node: '24.0.0', platform: 'linux-x64' },
-    openFleet: async () => ({ ok: true, value: { home: '/nowhere/.skein', ...world.fleet } as Fleet }),
+    openRuns: async () => ({ ok: true, value: { home: '/nowhere/.skein', ...world.fleet } as Fleet }),
     packs: async () => [],
     now: () => now,
     ask: async (question) => ((err += question), answer),

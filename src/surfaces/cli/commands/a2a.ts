@@ -20,7 +20,7 @@ export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitC
     throw failure('usage', `--fleet starts no runs, so ${runFlags[0]!.split('=')[0]} does not apply`, 'skein help a2a');
   const exposed = unwrap(await exposedFleet('a2a', flags, surface));
   const fleet = exposed?.client;
-  const runs = fleet === undefined ? await surface.openFleet(surface.cwd) : null;
+  const runs = fleet === undefined ? await surface.openRuns(surface.cwd) : null;
   if (runs?.ok === false) throw new ProblemError(runs.problem);
   // An empty variable counts as unset: no client could send it.
   const token = surface.env['SKEIN_A2A_TOKEN'] || randomBytes(24).toString('base64url');

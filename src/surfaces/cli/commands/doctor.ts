@@ -6,7 +6,7 @@
 import { displayName } from '../../../core/structures/plain-names.ts';
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { Fleet, Finding } from '../../../operations/repo/index.ts';
+import type { Runs, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -55,8 +55,7 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
-  // Despite its name, `openFleet` opens the runs of the repository.
-  const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
+  const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openRuns(cwd)]);
   // If git is missing, opening the repository fails for the same reason. Report that only once.
   const isAlreadyReported = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
   const repositoryFindings = opened.ok
@@ -109,7 +108,7 @@ function haltFinding(halt: HaltRow): Finding {
 }
 
 /** Checks the settings, the plan that `skein run` would make with them, and the state directory. */
-async function examineRepository(runs: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
+async function examineRepository(runs: Runs, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
   const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
   const file = await skeinFile(runs.repository);
   const settings = resolveSettings(flags, surface.env, file.ok ? file.value : {});

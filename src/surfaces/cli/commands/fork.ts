@@ -8,7 +8,7 @@ import type { Reply, Surface } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
 export async function forkCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const run = unwrap(await chosenRun(runs, flags.words[0]));
   const forked = await runs.fork(run, flags.number('at')!);
   if (!forked.ok) throw new ProblemError(forked.problem);

@@ -9,7 +9,7 @@ import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 export async function replayCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const run = unwrap(await chosenRun(runs, flags.words[0]));
   // `lives` counts the run's sessions, which the JSON document calls `sittings`.
   const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = unwrap(await runs.replay(run));

@@ -13,7 +13,7 @@ export async function cancelTask(task: string, run: string | null, flags: Parsed
 
 /** Returns null if no live run has the task. Cancelling is final, so it refuses to choose among several. */
 export async function cancelLiveTask(task: string, flags: Parsed, surface: Surface): Promise<Reply | null> {
-  const runs = await surface.openFleet(surface.cwd);
+  const runs = await surface.openRuns(surface.cwd);
   if (!runs.ok) return null;
   const live = (await runs.value.list()).filter(({ phase }) => !NOT_LIVE.includes(phase));
   const readings = await Promise.all(live.map(({ run }) => runs.value.read(run)));

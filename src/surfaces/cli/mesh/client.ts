@@ -42,8 +42,8 @@ const REFRESH_MS = 1_000;
  * if no mesh runs.
  */
 export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
-  // `openFleet` opens the runs of a repository, so it succeeds only inside one.
-  if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(findProjectRoot(surface.cwd))) return null;
+  // `openRuns` opens the runs of a repository, so it succeeds only inside one.
+  if ((await surface.openRuns(surface.cwd)).ok || !meshIsLive(findProjectRoot(surface.cwd))) return null;
   return askMesh({ verb, target: normalizeMeshTarget(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
 

@@ -20,7 +20,7 @@ export function askWhichTask(surface: Surface): NonNullable<TaskSearch['ask']> {
 export async function withChosenRun(flags: Parsed, surface: Surface): Promise<Parsed> {
   const [task, ...rest] = flags.words;
   if (!surface.stdout.isTTY || task === undefined || rest.length > 0 || runNumber(task).ok) return flags;
-  const runs = (flags.text('home') ?? flags.text('run')) === null ? await surface.openFleet(surface.cwd) : null;
+  const runs = (flags.text('home') ?? flags.text('run')) === null ? await surface.openRuns(surface.cwd) : null;
   if (runs?.ok !== true) return flags;
   let words = flags.words;
   const ask: TaskSearch['ask'] = async (fitting) => {
@@ -49,7 +49,7 @@ export async function chosenTask(
   // A checkout made by `skein open` is a separate working tree. Inside it, use the main repository and default to the checkout's
   // run.
   const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
-  const runs = unwrap(await surface.openFleet(repository));
+  const runs = unwrap(await surface.openRuns(repository));
   return {
     runs,
     run: unwrap(await chosenRunForTask(runs, words.at(-2) ?? checkoutRun, task, { ask: askWhichTask(surface) })),

@@ -1,12 +1,12 @@
 /**
  * The implementation of `skein approve` and `skein reject`. They apply to two kinds of thing: a run's changes that are held for
  * review, and a fleet's messages that wait for approval. This file works out which the user means. It handles the changes itself,
- * and leaves the messages to `decideMessages`. `Fleet` is the older name of the type `Runs`.
+ * and leaves the messages to `decideMessages`.
  */
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { listTasks } from '../../../operations/repo/open.ts';
-import type { Fleet } from '../../../operations/repo/index.ts';
+import type { Runs } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -44,7 +44,7 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
 
 async function decideChanges(
   decision: ReviewDecision['decision'],
-  runs: Fleet,
+  runs: Runs,
   held: Awaited<ReturnType<typeof heldTasks>>,
   flags: Parsed,
   surface: Surface,
@@ -112,7 +112,7 @@ async function decideChanges(
 }
 
 /** Summarizes the run. If it has ended, its HTML report is rewritten too. */
-async function refreshSummary(runs: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
+async function refreshSummary(runs: Runs, view: RunView, surface: Surface): Promise<RunSummary> {
   const context = {
     versions: surface.versions,
     now: surface.now(),

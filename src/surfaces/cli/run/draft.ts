@@ -28,8 +28,7 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
   if (flags.words.length > 0)
     throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
-  // Despite its name, `openFleet` opens the runs of the repository.
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const file = unwrap(await skeinFile(runs.repository));
   const settings = unwrap(resolveSettings(flags, surface.env, file));
   const request = unwrap(buildRunRequest(surface.cwd, flags, surface.env, file, settings));

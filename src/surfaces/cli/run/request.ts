@@ -1,6 +1,6 @@
 /** Turns the flags, the environment and `skein.yaml` into a prepared run, for `skein run` and `skein plan`. It starts nothing. */
 import { resolve } from 'node:path';
-import type { Fleet } from '../../../operations/repo/index.ts';
+import type { Runs } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import { withGoalModules } from '../../../features/run/goals/engine/goal-modules.ts';
@@ -12,8 +12,8 @@ import { wantsReproduction } from './reproduce-question.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 
 export interface PreparedRun {
-  /** The runs of the repository. `Fleet` is the older name of the type `Runs`. */
-  readonly fleet: Fleet;
+  /** The runs of the repository. */
+  readonly fleet: Runs;
   readonly prepared: Prepared;
   readonly settings: Settings;
   readonly file: SkeinFile;
@@ -28,7 +28,7 @@ export async function prepareRunFromFlags(
   surface: Surface,
   { withoutAgents = false, mayAsk = false } = {},
 ): Promise<Outcome<PreparedRun>> {
-  const opened = await surface.openFleet(surface.cwd);
+  const opened = await surface.openRuns(surface.cwd);
   if (!opened.ok) return opened;
   const fleet = opened.value;
   const read = await skeinFile(fleet.repository);

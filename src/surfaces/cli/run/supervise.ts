@@ -3,7 +3,7 @@
  * event. The first Ctrl-C lets running tasks finish, and the second stops at once. SIGTERM and SIGHUP stop at once too, and the
  * run can be resumed.
  */
-import type { Fleet } from '../../../operations/repo/index.ts';
+import type { Runs } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
 import { Notifier } from '../../../features/run/delivery/notifications.ts';
 import { ActivityWatch } from '../../shared/agent-activity.ts';
@@ -166,7 +166,7 @@ export async function superviseRun(
   live: LiveRun,
   display: RunDisplay,
   surface: Surface,
-  options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
+  options: { fleet: Runs; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
   const exportTrace = traceSession(live.view(), surface);
   const target = surface.env['SKEIN_NOTIFY'] ?? '';
@@ -206,9 +206,9 @@ export async function superviseRun(
   return summary.exit.code as ExitCode;
 }
 
-async function closeNotifier(notifier: Notifier, fleet: Fleet, run: string): Promise<string[]> {
+async function closeNotifier(notifier: Notifier, runs: Runs, run: string): Promise<string[]> {
   const { recordNotifications } = await import('../../../operations/repo/open.ts');
-  return [...(await notifier.close()), ...(await recordNotifications(fleet, run, notifier.sent))];
+  return [...(await notifier.close()), ...(await recordNotifications(runs, run, notifier.sent))];
 }
 
 /**

@@ -47,7 +47,7 @@ export async function cancelCommand(flags: Parsed, surface: Surface): Promise<Ex
 
 /** In a repository with runs, the user may have meant a task that has ended, or a whole run. */
 async function withRunAdvice(error: ProblemError, id: string, surface: Surface): Promise<ProblemError> {
-  const runs = await surface.openFleet(surface.cwd);
+  const runs = await surface.openRuns(surface.cwd);
   const rows = runs.ok ? await runs.value.list() : [];
   if (rows.length === 0) return error;
   const { kind, what, details, next } = error.problem;

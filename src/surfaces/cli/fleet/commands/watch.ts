@@ -52,8 +52,7 @@ async function createWatchFleet(
   flags: Parsed,
   surface: Surface,
 ): Promise<ServedFleet> {
-  // Despite its name, `openFleet` opens the runs of the repository.
-  const runs = unwrap(await surface.openFleet(directory));
+  const runs = unwrap(await surface.openRuns(directory));
   const { repository, home } = runs;
   const accepted = unwrap(await skeinFile(repository));
   // The tokens are removed from the environment, and are needed again if the label changes.

@@ -26,8 +26,7 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
   if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
   if (action !== 'list' && name === undefined)
     throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
-  // Despite its name, `openFleet` opens the runs of the repository.
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   if (action === 'reset') {
     const { attempts } = unwrap(await runs.resetAgent(name!));
     return {

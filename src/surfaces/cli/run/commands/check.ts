@@ -24,7 +24,7 @@ export async function checkCommand(flags: Parsed, surface: Surface): Promise<Exi
   const onVerdict = (report: CheckReport): void => surface.stderr.write(`${earlyVerdict(report, exitCode(report))}\n`);
   const options = { ...checkOptions(flags), cwd: surface.cwd, signal: interrupt.signal, onStage, onVerdict };
   const checked = await surface
-    .openFleet(surface.cwd)
+    .openRuns(surface.cwd)
     .then(async (runs) => (runs.ok ? runs.value.check(options) : runs))
     .finally(stopListening);
   if (isMarkdown) {

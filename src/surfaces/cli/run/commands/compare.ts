@@ -7,7 +7,7 @@ import { readRun } from '../../../shared/reading.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 
 export async function compareCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const summaries = [];
   for (const word of flags.words.length === 0 ? [undefined] : flags.words) {
     const run = unwrap(await chosenRun(runs, word));

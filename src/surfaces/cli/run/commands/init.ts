@@ -16,7 +16,7 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   if (flags.on('chat')) return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
   if (flags.on('fleet')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
-  const opened = await surface.openFleet(surface.cwd);
+  const opened = await surface.openRuns(surface.cwd);
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const runs = opened.value;
   // Use only the built-in defaults: the empty objects stand for the environment and for an existing skein.yaml.

@@ -14,7 +14,7 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table, wrap } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const { run, ids } = await tasksToDeliver(runs, flags, surface);
   const dryRun = flags.on('dry-run');
   const expectedPlan = flags.text('plan');

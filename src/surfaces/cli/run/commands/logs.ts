@@ -2,10 +2,9 @@
  * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents. If the argument names a fleet or flow instead,
  * the command is passed on to `printLogs`. It only reads files, so it works from any terminal.
  *
- * An attempt is identified by its task and its `fence`, a number that increases with each attempt. `Fleet` is the older name of
- * the type `Runs`, the handle to all runs of a repository.
+ * An attempt is identified by its task and its `fence`, a number that increases with each attempt.
  */
-import type { Fleet } from '../../../../operations/repo/index.ts';
+import type { Runs } from '../../../../operations/repo/index.ts';
 import { chosenRun, newestRunWithTask, runNumber } from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
@@ -61,7 +60,7 @@ export async function logsCommand(given: Parsed, surface: Surface): Promise<Exit
   });
 }
 
-async function printRun({ repository }: Fleet, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
+async function printRun({ repository }: Runs, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('last') !== null)
     throw failure('usage', '--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N');
@@ -83,7 +82,7 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
 
 /** Resolves `[run] [task]`. A single argument names a run if it exists, and otherwise a task, in the newest run that has it. */
 export async function selectRunAndTask(
-  runs: Fleet,
+  runs: Runs,
   [first, second]: readonly string[],
   searchesEarlierRuns = true,
 ): Promise<Outcome<Selection>> {

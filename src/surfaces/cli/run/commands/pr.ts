@@ -13,7 +13,7 @@ import { conflictResolutionOptions } from '../resolve-options.ts';
 const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
 export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface, false);
   const { view } = unwrap(await runs.read(run));
   if (view.run.landed === 0)

@@ -1,5 +1,5 @@
 /** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
-import type { Fleet } from '../../../../operations/repo/index.ts';
+import type { Runs } from '../../../../operations/repo/index.ts';
 import type { RunCost, RunRow } from '../../../../features/run/index.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
@@ -28,8 +28,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
     );
     throw new ProblemError(unknownAction.problem);
   }
-  // `openFleet` returns the handle to all runs of the repository. `Fleet` is the older name of its type.
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   if (action === 'list') return list(runs, json, surface);
   if (action === 'prune') return prune(runs, flags, json, surface);
   if (action === 'drop' && flags.words[1] === undefined)
@@ -53,7 +52,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   return 0;
 }
 
-async function list(runs: Fleet, json: boolean, surface: Surface): Promise<ExitCode> {
+async function list(runs: Runs, json: boolean, surface: Surface): Promise<ExitCode> {
   const rows = await runs.list();
   emit(surface, json, runsDocument(rows), (style) =>
     rows.length === 0 ? ['no runs yet; start one with skein run'] : listText(rows, style),
@@ -85,7 +84,7 @@ function formatRunCost(cost: RunCost): string {
   return cost.spent === 0 ? 'cost unknown' : `${costAmount(cost.spent, cost)} + unknown`;
 }
 
-async function prune(runs: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
+async function prune(runs: Runs, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
   const keep = flags.number('keep') ?? KEEP_RUNS;
   const days = flags.number('days') ?? KEEP_DAYS;
   const dryRun = flags.on('dry-run');

@@ -15,7 +15,7 @@ import { clean, plural } from '../../../shared/terminal.ts';
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = findUsageError(flags);
   if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
-  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openRuns(surface.cwd));
   const [action, word = ''] = flags.words;
   if (action === 'dismiss') return dismiss(runs, flags, surface);
   const run = unwrap(

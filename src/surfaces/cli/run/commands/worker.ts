@@ -6,7 +6,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 
 export async function workerCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const runs = await surface.openFleet(surface.cwd);
+  const runs = await surface.openRuns(surface.cwd);
   if (!runs.ok) return fail(surface, false, runs.problem);
   const { workFor } = await import('../../../../features/run/index.ts');
   const streams = { readable: process.stdin, writable: process.stdout };

@@ -9,7 +9,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { Deliveries } from '../../../../features/run/delivery/deliveries.ts';
 import { runCost } from '../../../../features/run/projection.ts';
 import {
-  type Fleet,
+  type Runs,
   listTasks,
   RunReader,
   type RunSnapshot,
@@ -97,7 +97,7 @@ export function deliveryReader(context: ApiContext): Promise<Deliveries> {
   return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
 }
 
-export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
+export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Runs }> {
   const fleet = await context.repository();
   const reader = await runReader(context);
   const found = await reader?.read(run);
@@ -109,7 +109,7 @@ export async function findRun(context: ApiContext, run: string): Promise<RunSnap
 export async function findTask(
   context: ApiContext,
   { run, task: id }: { readonly run: string; readonly task: string },
-): Promise<RunSnapshot & { readonly fleet: Fleet; readonly task: work.TaskRecord }> {
+): Promise<RunSnapshot & { readonly fleet: Runs; readonly task: work.TaskRecord }> {
   const found = await findRun(context, run);
   const task = found.view.tasks.find(({ spec }) => spec.id === id);
   if (task === undefined) throw notFound(`run ${run} has no task ${id}`);
