@@ -14,7 +14,6 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 40s # running handlers get 25 s
   read_only: true
-  volumes: [/var/lib/skein]
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
@@ -26,12 +25,15 @@ services:
   node-1:
     <<: *node
     environment: { <<: *environment, SKEIN_NODE: node-1 }
+    volumes: ['node-1:/var/lib/skein']
   node-2:
     <<: *node
     environment: { <<: *environment, SKEIN_NODE: node-2 }
+    volumes: ['node-2:/var/lib/skein']
   node-3:
     <<: *node
     environment: { <<: *environment, SKEIN_NODE: node-3 }
+    volumes: ['node-3:/var/lib/skein']
 
   postgres:
     image: postgres:17
@@ -63,3 +65,7 @@ services:
 
 volumes:
   postgres:
+  # Named, so that they outlast `docker compose down`. They show that a restarted database has lost no erasure.
+  node-1:
+  node-2:
+  node-3:

@@ -135,6 +135,7 @@ describe.skipIf(!hasCompose)('the Compose file (needs docker-compose)', () => {
     const { services } = JSON.parse(compose(SECRETS).stdout);
     const nodes = Object.values(services).filter(({ build }) => build !== undefined);
     expect(nodes.map(({ environment }) => environment.SKEIN_NODE)).toEqual(['node-1', 'node-2', 'node-3']);
+    expect(nodes.map(({ volumes }) => volumes[0].source)).toEqual(['node-1', 'node-2', 'node-3']);
     const { POSTGRES_USER: user, POSTGRES_PASSWORD: password, POSTGRES_DB: database } = services.postgres.environment;
     for (const { environment } of nodes)
       expect(environment.SKEIN_STORE).toBe(`postgres://${user}:${password}@postgres:5432/${database}`);

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,12 +7,15 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { chatStore } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { KeyTable } from '../../src/features/fleet/keys/key-table.ts';
+import { Database } from '../../src/runtime/postgres/index.ts';
 import { filesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { chatFleet, restoredDataTests, saveList } from '../features/fleet/restored-data.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
+import { freePort } from '../runtime/nats/server.ts';
+import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
 import { PostgresServer } from '../runtime/postgres/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -22,11 +26,11 @@ const Say = defineContract('say', Type.Object({ from: Type.String(), text: Type.
   result: Type.String(),
 });
 /** Answers with the user's previous text. */
-const desk = (onSay = (): unknown => undefined) =>
+const desk = (onSay = (): unknown => undefined, options = {}) =>
   fleet({
     name: 'shop',
     agents: [
-      agent('clerk', { offers: [Say], state: '' }, async (data, ctx) => {
+      agent('clerk', { offers: [Say], state: '', ...options }, async (data, ctx) => {
         const before = ctx.state;
         await onSay(data, ctx);
         ctx.setState(data.text);
@@ -51,6 +55,13 @@ async function start(place, options = {}, definition = desk()) {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { timeout: 90_000 }, () => {
   const servers = useCluster();
   const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-1Xqv', 'ON_ERROR_STOP=1', ...args);
+  /** Resolves with the query's output, or its error. */
+  const sql = (url, query) =>
+    servers.postgres.program('psql', url, '-XAtqc', query).then(
+      ({ stdout }) => stdout.trim(),
+      ({ stderr }) => stderr,
+    );
+  const readView = (url, view = 'messages') => sql(url, `SELECT count(*) > 0 FROM skein.${view}`);
   async function newPlace() {
     const cluster = await servers.create({ partitions: 2 });
     return { ...clusterPlace(cluster), cluster };
@@ -76,6 +87,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
       stop,
       flags: ['--home', home, '--store', store],
       open: (definition, options) => opened(definition, { home, store, partitions: 1, leaseMs: 4000, ...options }),
+      restart: () => stop().then(() => postgres.run()),
+      /** Copies the server's files, if `isCold` after a clean stop. Returns the function that puts them back. */
+      async snapshot({ isCold = false } = {}) {
+        if (isCold) {
+          await stop();
+          execFileSync('cp', ['-a', postgres.data, `${postgres.data}.saved`]);
+          await postgres.run();
+        } else await postgres.program('pg_basebackup', '-d', store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+        return async () => {
+          await stop();
+          rmSync(postgres.data, { recursive: true });
+          renameSync(`${postgres.data}.saved`, postgres.data);
+          await postgres.run();
+        };
+      },
       async promote() {
         writeFileSync(join(postgres.data, 'standby.signal'), '');
         await postgres.run();
@@ -251,6 +277,191 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([await crashed.promise, await answer]).toEqual([expect.stringContaining('was restored'), 'refused']);
     await running.close();
     expect(await say(await place.open(desk(), { leaseMs }), 'ann')).toBe('');
+  });
+
+  it('waits after a file copy, with an empty or an outdated state directory', async () => {
+    const place = await ownServer();
+    const outdated = newHome();
+    await (await place.open(desk(), { home: outdated })).close();
+    const first = await place.open(desk());
+    await say(first, 'ann', 'Quixobar');
+    await first.close();
+    const restore = await place.snapshot({ isCold: true });
+    const second = await place.open(desk());
+    await second.forgetUser('ann');
+    await second.close();
+    const list = await saveList(place.flags);
+    await restore();
+    expect(await readView(place.store)).toContain('may be a restored snapshot');
+    const stale = await start(place, { home: outdated });
+    expect([stale.reason, await stale.abort()]).toEqual([expect.stringContaining('may be a restored snapshot'), 'closed']);
+    const fresh = await start(place, { home: newHome() });
+    expect(fresh.reason).toContain(APPLY);
+    await forget(place, '--apply', list.file);
+    expect([await say(await fresh.app, 'ann'), await readView(place.store)]).toEqual(['', 't']);
+  });
+
+  it('needs no operator after a restart that nodes can confirm, that is trusted, or without end users', async () => {
+    const place = await ownServer();
+    const { nats } = (await newPlace()).cluster;
+    const expectReady = async (options, definition) => {
+      const node = await start(place, { home: newHome(), ...options }, definition);
+      expect(node.reason).toBeNull();
+      const app = await node.app;
+      expect(await app.readiness()).toMatchObject({ status: 'ready' });
+      await app.close();
+    };
+    const jobs = fleet({
+      name: 'jobs',
+      agents: [agent('worker', { inputs: [defineContract('job', Type.Object({}))] }, () => null)],
+    });
+    await expectReady({}, jobs);
+    const [a, b] = ['a', 'b'].map((node) => ({ node, nats, home: newHome() }));
+    const apps = [await place.open(desk(), a), await place.open(desk(), b)];
+    await say(apps[0], 'ann', 'Quixobar');
+    await apps[0].forgetUser('bob');
+    for (const app of apps) await app.close();
+    await place.restart();
+    const early = await start(place, a);
+    expect(early.reason).toMatch(/later erasures: b$/);
+    const last = await place.open(desk(), b);
+    await (await early.app).close();
+    await expectReady({}, jobs);
+
+    await place.restart();
+    await expect.poll(() => readView(place.store), { interval: 300, timeout: 30_000 }).toBe('t');
+    expect(await say(last, 'ann')).toBe('Quixobar');
+    await last.close();
+    await expectReady();
+
+    await place.restart();
+    await expect(place.open(desk(), { store: `${place.store}?skein_trust_restarts=1` })).rejects.toThrow('true or false');
+    await expectReady({ store: `${place.store}?skein_trust_restarts=true` });
+    await place.restart();
+    expect(await readView(place.store)).toBe('t');
+  });
+
+  it('refuses the SQL views of that fleet until its erasures are repeated, also before a node starts', async () => {
+    const place = await newPlace();
+    const definition = desk(
+      ({ text }, ctx) => {
+        ctx.spend({ usd: 1 });
+        if (text === 'fail') throw new Error('failed');
+      },
+      { maxAttempts: 1 },
+    );
+    const first = await place.open(definition);
+    await say(first, 'ann', 'Quixobar');
+    await expect(say(first, 'bob', 'fail')).rejects.toThrow('failed');
+    const restore = await dump(place);
+    await first.forgetUser('ann');
+    await first.close();
+    const restored = await restore();
+    const views = ['messages', 'dead_letters', 'costs', 'ledger'];
+    const read = (where = '') => Promise.all(views.map((view) => readView(restored.cluster.store, view + where)));
+    expect(await read()).toEqual(views.map(() => expect.stringContaining('the fleet shop was restored')));
+    expect(await read(" WHERE fleet = 'other'")).toEqual(views.map(() => 'f'));
+    await forget(restored, '--apply', (await saveList(place.flags)).file);
+    expect(await read()).toEqual(views.map(() => expect.stringContaining('yet to repeat')));
+    await restored.open(definition);
+    expect(await read()).toEqual(views.map(() => 't'));
+  });
+
+  it('shows the views to a read-only role on a replica, except while a node waits', async () => {
+    const place = await ownServer();
+    const { postgres, store } = place;
+    const first = await place.open(desk());
+    await say(first, 'ann');
+    await first.close();
+    await sql(store, 'CREATE ROLE reader; GRANT USAGE ON SCHEMA skein TO reader; GRANT SELECT ON skein.messages TO reader');
+    const data = `${postgres.data}.replica`;
+    const port = await freePort();
+    await postgres.program('pg_basebackup', '-d', store, '-D', data, '-RN', '-c', 'fast');
+    await postgres.program(
+      'pg_ctl',
+      'start',
+      '-wD',
+      data,
+      '-l',
+      `${data}.log`,
+      '-o',
+      `-p ${port} -c wal_retrieve_retry_interval=200`,
+    );
+    onTestFinished(() => postgres.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
+    const read = () =>
+      sql(store.replace(`:${postgres.port}/`, `:${port}/`), 'SET ROLE reader; SELECT count(*) FROM skein.messages');
+    expect(await read()).toBe('1');
+    await place.restart();
+    const node = await start(place, { home: newHome() });
+    await expect.poll(read, { interval: 300, timeout: 30_000 }).toContain(APPLY);
+    await forget(place, '--none');
+    await node.app;
+    await expect.poll(read, { interval: 300, timeout: 30_000 }).toBe('1');
+  });
+
+  /** Erases a user, restores, and asks for their data while the node's heartbeat is held back. */
+  async function expectNoRead(open, backUp, options) {
+    const crashed = Promise.withResolvers();
+    const onEvent = (event) => event.kind === 'crashed' && crashed.resolve(event.detail);
+    const app = await open(desk(undefined, options), { onEvent, leaseMs: 60_000 });
+    await say(app, 'ann', 'Quixobar');
+    const { id } = await app.send(Say, { from: 'ann', text: 'Quixobar' });
+    await app.result(id);
+    const restore = await backUp();
+    await app.forgetUser('ann');
+    // Holding all statements back keeps the connections open, as on an idle node.
+    const restored = Promise.withResolvers();
+    const refused = Promise.withResolvers();
+    const { query } = Database.prototype;
+    const spy = vi.spyOn(Database.prototype, 'query').mockImplementation(async function (text, values) {
+      const isRecordRead = /^SELECT key, version/.test(text.text ?? text);
+      await (isRecordRead ? restored : refused).promise;
+      return query.call(this, text, values).catch((error) => {
+        if (error.message.includes('restored')) refused.resolve('refused');
+        throw error;
+      });
+    });
+    onTestFinished(() => {
+      refused.resolve();
+      spy.mockRestore();
+    });
+    await restore().finally(restored.resolve);
+    const result = app.result(id).catch(() => 'failed');
+    expect(await Promise.race([result, refused.promise])).toBe('refused');
+    expect(await crashed.promise).toContain('was restored');
+  }
+  async function dumpInPlace(store) {
+    const file = `${randomUUID()}.dump`;
+    await servers.postgres.program('pg_dump', store, '-Fc', '-f', file);
+    return () => servers.postgres.program('pg_restore', '--clean', '-1', '-d', store, file);
+  }
+
+  it('serves no read between a restore in place and the next heartbeat', async () => {
+    const place = await newPlace();
+    await expectNoRead(place.open, () => dumpInPlace(place.cluster.store));
+  });
+
+  it.skipIf(!hasPgBouncer)('serves no read of a snapshot with PgBouncer', async () => {
+    const place = await ownServer();
+    const pooled = await startPgBouncer(place.postgres, ['pool_mode = transaction', 'server_login_retry = 0']);
+    const open = (definition, options) => place.open(definition, { ...options, store: pooled(place.store) });
+    await expectNoRead(open, place.snapshot);
+  });
+
+  it("serves no read of a region's restored database, and refuses its views", async () => {
+    const place = await newPlace();
+    const eu = await servers.postgres.createDatabase();
+    const placement = { region: 'eu' };
+    const inRegion = { labels: placement, regionStores: { eu } };
+    let app;
+    const open = async (definition, options) =>
+      (app = await place.open(definition, { ...options, ...inRegion, leaseMs: 15_000 }));
+    await expectNoRead(open, () => dumpInPlace(eu), { placement });
+    expect(await readView(eu)).toContain('was restored');
+    await app.close();
+    await psql(place, '-c', 'DELETE FROM skein.cluster_progress');
+    await open(desk(undefined, { placement }));
+    expect([await say(app, 'ann'), await readView(eu)]).toEqual(['', 't']);
   });
 
   it('a node that was down removes a deleted chat from its policy log', async () => {

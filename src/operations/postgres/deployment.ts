@@ -13,7 +13,6 @@ import type { Location } from '../location.ts';
 import { Cluster, type ControlPlane } from './cluster.ts';
 import { clusterHalts } from './halts.ts';
 
-const RESTORE_CHECK_MS = 1000;
 const CONCURRENT_CHANGE: Problem = {
   kind: 'refused',
   what: 'the policy was changed by another command in the meantime',
@@ -25,14 +24,14 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
   const cluster = new Cluster(location, address);
   const { home } = address;
   const link: PostgresDeployment['link'] = () => cluster.link();
-  let checkedAt = -Infinity;
   /** The link for reading messages, which a restore may have brought back. */
   const dataLink: typeof link = async () => {
     const client = await link();
-    if (performance.now() - checkedAt < RESTORE_CHECK_MS) return client;
     const { refuseUnerasedData } = await import('../../features/fleet/cluster/users/restore-notice.ts');
-    await refuseUnerasedData(client.database, client.fleet.name);
-    checkedAt = performance.now();
+    const { databases } = await client.stores();
+    await Promise.all(
+      databases.map((database) => refuseUnerasedData(database, client.fleet, database === client.database ? home : undefined)),
+    );
     return client;
   };
   const status = () => import('./status.ts');

@@ -21,6 +21,8 @@ export interface StoreAddress {
   /** Null if the URL does not set it. */
   readonly poolSize: number | null;
   readonly idleTransactionMs: number | null;
+  /** Whether a restart of the server is never taken for a restored snapshot. */
+  readonly trustsRestarts: boolean;
 }
 
 export interface ServerAddress {
@@ -64,11 +66,15 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     return { urls, name: schema === DEFAULT_SCHEMA ? name : `${name} (schema ${schema})` };
   });
   const idleTransactionMs = Number.parseInt(parameters.get(IDLE_TRANSACTION) ?? '', 10);
+  const trustsRestarts = parameters.get('skein_trust_restarts') ?? 'false';
+  if (trustsRestarts !== 'true' && trustsRestarts !== 'false')
+    throw new InvalidOptionError("skein_trust_restarts in the store's URL must be true or false");
   return {
     servers,
     schema,
     poolSize: parsePoolSize(parameters.get('skein_pool_size')),
     idleTransactionMs: idleTransactionMs >= 0 ? idleTransactionMs : null,
+    trustsRestarts: trustsRestarts === 'true',
   };
 }
 

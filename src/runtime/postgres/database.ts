@@ -22,6 +22,8 @@ const OVERDUE_MS = 1000;
 const LIMIT_WAIT_MS = 300_000;
 const RETRY_MS_FIRST = 20;
 const RETRY_MS_MAX = 1000;
+/** Matches a single statement that can be a subquery. */
+const READ = /^\s*(SELECT|WITH)\b(?!.*(;|\b(INSERT|UPDATE|DELETE)\b))/s;
 
 export interface DatabaseOptions {
   /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
@@ -50,10 +52,10 @@ export interface Queryable {
 
 export class Database implements Queryable {
   /**
-   * Rejects if the database must not be used. It runs on each new connection, and before a host reloads its records, because a
-   * connection to a pooler can outlive the server.
+   * Returns an SQL expression that raises an error if the database must not be used, and is true otherwise. New connections check
+   * it. A connection can outlive a restore, so it is also part of each read and each `COMMIT`, which takes no further round trip.
    */
-  checkUsable: ((connection: Queryable) => Promise<void>) | undefined;
+  precondition: () => string | null = () => null;
   readonly #address: StoreAddress;
   readonly #connector: Connector;
   /** Tracks which server is the primary. Its `search` probes all servers over new connections. */
@@ -124,8 +126,15 @@ export class Database implements Queryable {
     return this.#address.schema;
   }
 
+  get trustsRestarts(): boolean {
+    return this.#address.trustsRestarts;
+  }
+
   query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
-    return this.#withConnection(false, (connection) => connection.query<Row>(text, values));
+    const condition = typeof text === 'string' ? this.precondition() : null;
+    const isChecked = condition !== null && typeof text === 'string' && READ.test(text);
+    const statement = isChecked ? `SELECT * FROM (${text}) found WHERE (SELECT ${condition})` : text;
+    return this.#withConnection(false, (connection) => connection.query<Row>(statement, values));
   }
 
   /** Rolls back if `work` rejects. After an error with the code `busy`, the transaction may still have been committed. */
@@ -175,9 +184,10 @@ export class Database implements Queryable {
       this.#busy.set(client, performance.now());
       if (this.#listener !== null)
         await session.listen(this.#listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      const condition = isTransaction ? this.precondition() : null; // as of before the transaction's snapshot
       if (isWrapped) await query(session.begin);
       const result = await use({ query });
-      if (isWrapped) await query('COMMIT');
+      if (isWrapped) await query(condition === null ? 'COMMIT' : `SELECT ${condition}; COMMIT`);
       hasFailed = false;
       return result;
     } finally {
@@ -245,7 +255,8 @@ export class Database implements Queryable {
       await session.configure();
       if (!(await this.#primary.accepts(client)))
         throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
-      await this.checkUsable?.(session);
+      const condition = this.precondition();
+      if (condition !== null) await session.query(`SELECT ${condition}`);
       return session;
     } catch (error) {
       client.release(true);

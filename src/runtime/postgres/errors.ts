@@ -36,6 +36,7 @@ const KNOWN: readonly Known[] = [
   [/^53/, 'busy', 'is out of connections or memory'],
   [/^25006 /, 'busy', 'is read-only: it may be a standby'],
   [/^(08|57|40|55P03 |25P03 )/, 'busy', 'interrupted the request'],
+  [/^(SK001 |42883 .*require_erasures)/, 'busy', 'may have been restored'],
   [/^XX00[12] /, 'corrupt', 'reports damaged data'],
   [REFUSAL, 'failed', 'refused the data'],
   [/^(\w*CERT|UNABLE_TO_|ERR_(TLS|SSL)_)/, 'failed', 'could not be reached over TLS: check the certificates'],

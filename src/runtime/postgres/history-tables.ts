@@ -4,7 +4,7 @@
 import type { Database } from './database.ts';
 import { migrate } from './migrate.ts';
 import { migrateStore } from './store-tables.ts';
-import { VIEWS, VIEWS_WITH_LARGE_VALUES } from './views.ts';
+import { GUARDED_VIEWS, VIEWS } from './views.ts';
 
 /**
  * The SQL condition for ledger entries of kind `erasure`, which is the header's second byte. Prunings are recorded under this
@@ -81,7 +81,7 @@ export const HISTORY_VERSIONS: ReadonlyMap<string, number> = new Map([
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
   await migrate(database, 'history', STEPS, undefined, Math.max(...HISTORY_VERSIONS.values()));
-  await migrate(database, 'views', [VIEWS_WITH_LARGE_VALUES]);
+  await migrate(database, 'views', [GUARDED_VIEWS]);
   await migrate(database, 'search', SEARCH_STEPS);
   await migrate(database, 'saved-checkpoints', SAVED_STEPS);
 }

@@ -2,6 +2,16 @@
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { migrate } from './migrate.ts';
+export {
+  CHECK_FLEET,
+  HAS_RESTARTED,
+  IDENTITY_SQL,
+  isRestoreError,
+  RESTORE_SQLSTATE,
+  textSql,
+  userKeysSql,
+  WAS_RESTORED,
+} from './restore-sql.ts';
 export { postgresBackend } from './backend.ts';
 export { retryDuringOutage } from './outage.ts';
 export { readLedger, readRecords } from './records.ts';

@@ -61,7 +61,6 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
       'failed',
       `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
     );
-  await database.checkUsable?.(transaction);
   // The no-op update locks and returns an existing row.
   const [row] = (await transaction.query<HostRow>(
     `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)

@@ -4,6 +4,7 @@
  */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import { wholeValueSql } from './large-value-tables.ts';
+import { RESTORE_FUNCTIONS } from './restore-sql.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
 /** Returns SQL that reads a big-endian integer at the byte offset `from` of a ledger entry's header. */
@@ -21,11 +22,11 @@ const STORABLE = `regexp_replace(
   ${BACKSLASH} || ${BACKSLASH} || 'u(0000|d[89a-f][0-9a-f]{2})', ${BACKSLASH} || ${BACKSLASH} || 'ufffd', 'gi')`;
 
 /** `payload` is the value of the record `p`. */
-const messagesView = (payload: string): string => `VIEW skein.messages AS
+const messagesSql = (payload: string, ledger: string): string => `
     WITH item AS MATERIALIZED (
       SELECT ${FLEET_AND_PARTITION}, r.host, r.key, skein.json_of(r.value) AS item
       FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'flow' AND r."table" = 'item' WHERE h.realm = 'flow'
-    ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
+    ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM ${ledger} WHERE kind = 'decision')
     SELECT fleet, partition, right(skein.text_of(key), 32) AS id, left(skein.text_of(key), -33) AS agent, item->>'type' AS type,
       CASE WHEN jsonb_typeof(item) IS DISTINCT FROM 'object' THEN 'open' WHEN item->>'wait' = 'approval' THEN 'approval'
         WHEN item->>'wait' = 'suspended' THEN 'waiting' WHEN item->>'running' = 'true' THEN 'running' ELSE 'queued' END AS state,
@@ -37,6 +38,30 @@ const messagesView = (payload: string): string => `VIEW skein.messages AS
     SELECT fleet, partition, body->>'message', body->>'agent', body->>'took',
       CASE WHEN body->'gave_up' IS NULL THEN 'completed' ELSE 'failed' END, at, NULL
     FROM decision WHERE (body->'said' IS NOT NULL OR body->'gave_up' IS NOT NULL) AND body->>'agent' NOT LIKE 'skein-%'`;
+
+const LEDGER = `
+    SELECT ${FLEET_AND_PARTITION}, e.index AS entry,
+      CASE WHEN e.header <> '' THEN CASE get_byte(e.header, 1) ${KINDS.join(' ')} END END AS kind,
+      CASE WHEN e.header <> '' THEN to_timestamp(${headerNumber(16, 8)} / 1000.0) END AS at,
+      nullif(nullif(encode(substring(e.header FROM 57 FOR 16), 'hex'), repeat('0', 32)), '') AS causation,
+      skein.json_of(skein.text_of(e.body)) AS body, encode(e.leaf, 'hex') AS hash, e.header = '' AS pruned
+    FROM skein.ledger_entry e JOIN skein.host h ON h.id = e.host AND h.realm = 'flow'`;
+
+const DEAD_LETTERS = `
+    WITH dead AS MATERIALIZED (
+      SELECT ${FLEET_AND_PARTITION}, skein.text_of(r.key) AS key, skein.json_of(r.value) AS letter
+      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'host' AND r."table" = 'dead' WHERE h.realm = 'flow'
+    )
+    SELECT fleet, partition, key, envelope->>'subject' AS agent, letter->>'type' AS type, envelope->>'correlation' AS correlation,
+      letter->>'reason' AS reason, letter->>'detail' AS detail, (letter->>'triesTotal')::bigint AS attempts,
+      to_timestamp((letter->>'at')::numeric / 1000) AS at, envelope->'data' AS data
+    FROM dead, skein.json_of(letter->>'bytes') AS envelope`;
+
+const costsSql = (ledger: string): string => `
+    WITH decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM ${ledger} WHERE kind = 'decision')
+    SELECT fleet, partition, body->>'message' AS id, body->>'agent' AS agent, body->>'took' AS type, at,
+      (body->'usage'->>'tokens')::numeric AS tokens, (body->'usage'->>'usd')::numeric AS usd
+    FROM decision WHERE body->'usage' IS NOT NULL`;
 
 /**
  * Creates the views. They read these stored formats:
@@ -54,30 +79,18 @@ export const VIEWS: string = `
     BEGIN RETURN convert_from(given, 'UTF8');
     EXCEPTION WHEN data_exception THEN RETURN encode(given, 'escape'); END $$;
 
-  CREATE VIEW skein.ledger AS
-    SELECT ${FLEET_AND_PARTITION}, e.index AS entry,
-      CASE WHEN e.header <> '' THEN CASE get_byte(e.header, 1) ${KINDS.join(' ')} END END AS kind,
-      CASE WHEN e.header <> '' THEN to_timestamp(${headerNumber(16, 8)} / 1000.0) END AS at,
-      nullif(nullif(encode(substring(e.header FROM 57 FOR 16), 'hex'), repeat('0', 32)), '') AS causation,
-      skein.json_of(skein.text_of(e.body)) AS body, encode(e.leaf, 'hex') AS hash, e.header = '' AS pruned
-    FROM skein.ledger_entry e JOIN skein.host h ON h.id = e.host AND h.realm = 'flow';
+  CREATE VIEW skein.ledger AS ${LEDGER};
+  CREATE VIEW skein.messages AS ${messagesSql('p.value', 'skein.ledger')};
+  CREATE VIEW skein.dead_letters AS ${DEAD_LETTERS};
+  CREATE VIEW skein.costs AS ${costsSql('skein.ledger')}`;
 
-  CREATE ${messagesView('p.value')};
+/** The subquery runs once. A cheaper condition of the reader comes first, so a query for one fleet does not fail for another. */
+const guarded = (name: string, rows: string): string => `CREATE OR REPLACE VIEW skein.${name} AS
+  SELECT * FROM (${rows}) found WHERE skein.refuse((SELECT skein.restore_problems()) ->> fleet) IS NOT FALSE`;
 
-  CREATE VIEW skein.dead_letters AS
-    WITH dead AS MATERIALIZED (
-      SELECT ${FLEET_AND_PARTITION}, skein.text_of(r.key) AS key, skein.json_of(r.value) AS letter
-      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'host' AND r."table" = 'dead' WHERE h.realm = 'flow'
-    )
-    SELECT fleet, partition, key, envelope->>'subject' AS agent, letter->>'type' AS type, envelope->>'correlation' AS correlation,
-      letter->>'reason' AS reason, letter->>'detail' AS detail, (letter->>'triesTotal')::bigint AS attempts,
-      to_timestamp((letter->>'at')::numeric / 1000) AS at, envelope->'data' AS data
-    FROM dead, skein.json_of(letter->>'bytes') AS envelope;
-
-  CREATE VIEW skein.costs AS
-    WITH decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
-    SELECT fleet, partition, body->>'message' AS id, body->>'agent' AS agent, body->>'took' AS type, at,
-      (body->'usage'->>'tokens')::numeric AS tokens, (body->'usage'->>'usd')::numeric AS usd
-    FROM decision WHERE body->'usage' IS NOT NULL`;
-
-export const VIEWS_WITH_LARGE_VALUES: string = `CREATE OR REPLACE ${messagesView(wholeValueSql('p'))}`;
+/** Makes the views read large values, and refuse the rows of a restored fleet. A reader too locks `ledger` last. */
+export const GUARDED_VIEWS: string = `${RESTORE_FUNCTIONS};
+  ${guarded('messages', messagesSql(wholeValueSql('p'), `(${LEDGER}) ledger`))};
+  ${guarded('costs', costsSql(`(${LEDGER}) ledger`))};
+  ${guarded('dead_letters', DEAD_LETTERS)};
+  ${guarded('ledger', LEDGER)}`;

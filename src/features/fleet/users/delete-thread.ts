@@ -108,8 +108,14 @@ export async function repeatDeletions(holders: Holders, chats: readonly ChatNote
 export async function findUndeletedChats(partitions: Holders['partitions'], chats: readonly ChatNote[]): Promise<ChatNote[]> {
   if (chats.length === 0) return [];
   const lists = await Promise.all(partitions.map((partition) => partition.ask({ do: 'deleted-chats' }) as Promise<string[]>));
-  const known = lists.map((ids, number) => ({ ids: new Set(ids), since: number === 0 ? '' : (ids[0] ?? '~') }));
-  return chats.filter((chat) => known.some(({ ids, since }) => !ids.has(noteId(chat)) && noteId(chat) >= since));
+  const known = lists.map((ids, number) => ({
+    ids: new Set(ids),
+    first: number === 0 ? '' : (ids[0] ?? '~'),
+    since: partitions[number]!.since ?? Infinity,
+  }));
+  return chats.filter((chat) =>
+    known.some(({ ids, first, since }) => !ids.has(noteId(chat)) && (noteId(chat) >= first || chat.at >= since)),
+  );
 }
 
 export function listDeletedChats(store: ErasableStore): Promise<string[]> {

@@ -223,11 +223,14 @@ export async function repeatErasures(
 
 /**
  * Returns the erasures that every partition has completed. A partition need not have the erasures that are older than its own
- * first one, because it may have been added to the fleet after them.
+ * first one and than its `since`, because it may have been added to the fleet after them.
  */
 export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
   const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
-  const known = others.map((notes) => ({ times: new Set(notes.map(({ at }) => at)), since: notes[0]?.at ?? Infinity }));
+  const known = others.map((notes, index) => ({
+    times: new Set(notes.map(({ at }) => at)),
+    since: Math.min(notes[0]?.at ?? Infinity, partitions[index + 1]!.since ?? Infinity),
+  }));
   return first.filter(({ at }) => known.every(({ times, since }) => times.has(at) || at < since));
 }
 

@@ -219,7 +219,8 @@ export interface Holder<Task> {
 export interface Holders {
   readonly fleet: string;
   readonly others: OtherFleets;
-  readonly partitions: readonly Holder<PartitionTask>[];
+  /** `since` is a time at which the partition is known to have existed. */
+  readonly partitions: readonly (Holder<PartitionTask> & { readonly since?: number | undefined })[];
   readonly nodes: readonly Holder<NodeTask>[];
   readonly backlogs: readonly Backlog[];
   /** By contract type: the field that names the user. */

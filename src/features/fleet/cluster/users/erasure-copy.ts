@@ -16,7 +16,7 @@ import { addPendingChats, appendToLog, type LogHead, mergeRevocations, readLog, 
 import { addPendingErasures, addPendingMemories, listErasures } from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
 import { isLive } from '../roster.ts';
-import type { ClusterNode, NodeInfo } from '../types.ts';
+import type { ClusterNode, FleetSettings, NodeInfo } from '../types.ts';
 
 /** How long after an erasure began a node may still have logged decisions about its user. */
 const ERASURE_MS = 120_000;
@@ -27,6 +27,8 @@ type Position = LogHead & { readonly cluster: string; readonly node: string; rea
 export class ErasureCopy {
   /** Null in a new state directory, and in one of version 0.4.0. */
   position: Position | null;
+  /** Whether the log that this copy follows has any erasure or deleted chat. */
+  hasErasures = false;
   readonly #node: ClusterNode;
   readonly #directory: string;
   readonly #path: string;
@@ -37,8 +39,8 @@ export class ErasureCopy {
   constructor(node: ClusterNode) {
     this.#node = node;
     this.#directory = dirname(recordPath(node.home, node.fleet.name));
-    this.#path = join(this.#directory, 'erasures.position');
-    this.position = readPosition(this.#path, node.fleet.id);
+    this.#path = positionPath(node.home, node.fleet.name);
+    this.position = readPosition(node.home, node.fleet);
   }
 
   /** Starts to follow a database that has every erasure. */
@@ -89,12 +91,18 @@ export class ErasureCopy {
 
   /** Stores this copy as pending erasures. Call it before the node opens its memory. */
   async putBack(): Promise<void> {
+    const { database, fleet } = this.#node;
+    await addPendingErasures(database, fleet.name, readErasures(this.#directory));
+    await addPendingChats(database, fleet.name, readDeletedChats(this.#directory));
+    await this.putBackUnlogged();
+  }
+
+  /** Stores the erased memories and the revocations, whose loss the log's version does not show. */
+  async putBackUnlogged(): Promise<void> {
     const { database, fleet, home } = this.#node;
     const { erased, problems } = await (await import('../memory/memory-inspection.ts')).erasedInReplicas(home, fleet.name);
     for (const detail of problems) this.#node.report('warn', detail);
     await addPendingMemories(database, fleet.name, erased);
-    await addPendingErasures(database, fleet.name, readErasures(this.#directory));
-    await addPendingChats(database, fleet.name, readDeletedChats(this.#directory));
     await this.exchangeRevocations({ withRegistry: true });
   }
 
@@ -128,7 +136,9 @@ export class ErasureCopy {
     const { erasures, chats } = await readLog(database, fleet.name, { after: this.#readUpTo });
     // The erasures of version 0.4.0 are not in the log.
     const earlier = this.#readUpTo < 0 ? await listErasures(database) : [];
-    this.noteMissed([...erasures, ...earlier.filter((erasure) => erasure.fleet === fleet.name)]);
+    const users = [...erasures, ...earlier.filter((erasure) => erasure.fleet === fleet.name)];
+    this.noteMissed(users);
+    this.hasErasures ||= users.length + chats.length > 0;
     const known = new Set(readDeletedChats(this.#directory).map(noteId));
     const missed = chats.filter((chat) => !known.has(noteId(chat)));
     if (missed.length > 0) eraseChatDecisions({ home, directory: this.#directory }, missed);
@@ -150,11 +160,15 @@ export function compareHeads(a: LogHead, b: LogHead): number {
 }
 
 /** A damaged file counts as missing, so that its copy is never taken for complete. */
-function readPosition(path: string, cluster: string): Position | null {
+export function readPosition(home: string, fleet: FleetSettings): Position | null {
   try {
-    const position = JSON.parse(readFileSync(path, 'utf8')) as Position;
-    return position.cluster === cluster ? position : null;
+    const position = JSON.parse(readFileSync(positionPath(home, fleet.name), 'utf8')) as Position;
+    return position.cluster === fleet.id ? position : null;
   } catch {
     return null;
   }
+}
+
+function positionPath(home: string, fleet: string): string {
+  return join(dirname(recordPath(home, fleet)), 'erasures.position');
 }

@@ -30,14 +30,6 @@ export async function listErasures(database: Database): Promise<FleetErasure[]> 
   return [...(await listCompleted(database)), ...(await readPendingErasures(database, null))];
 }
 
-/** Version 0.4.0 left the erasures pending that running nodes had repeated. */
-export async function hasPendingErasures(database: Database, fleet: string): Promise<boolean> {
-  const pending = await readPendingErasures(database, fleet);
-  if (pending.length === 0) return false;
-  const completed = Map.groupBy(await listCompleted(database), (erasure) => `${erasure.fleet} ${erasure.user}`);
-  return pending.some(({ user, at }) => completed.get(`${fleet} ${user}`)?.some((erasure) => erasure.at >= at) !== true);
-}
-
 async function listCompleted(database: Database): Promise<FleetErasure[]> {
   if (!(await hasTable(database, 'record'))) return [];
   return (await database.query<{ fleet: string; key: string; common: boolean }>(COMPLETED)).map(({ fleet, key, common }) => {

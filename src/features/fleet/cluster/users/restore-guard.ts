@@ -2,18 +2,37 @@
  * Keeps a node from working on a restored database that may lack erasures or revocations. A starting node waits for the list. A
  * running node stops, because its memory replica and its caches are ahead of the database. If the fleet has neither end users nor
  * remote members, its nodes are only degraded.
+ *
+ * A restart of the server cannot be told from a restored snapshot. A node that ran through it confirms it, and so do the copies of
+ * the nodes that ran last. Otherwise it counts as a restore, if the fleet has end users or remote members.
  */
 /* oxlint-disable no-await-in-loop -- polling */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import { StoreError } from '../../../../core/ports/index.ts';
-import { type Queryable, retryDuringOutage } from '../../../../runtime/postgres/index.ts';
+import {
+  type Database,
+  HAS_RESTARTED,
+  isRestoreError,
+  migrateHistory,
+  retryDuringOutage,
+} from '../../../../runtime/postgres/index.ts';
 import { compareHeads, ErasureCopy } from './erasure-copy.ts';
-import { createErasureLog, type LogHead, readLogHead } from './erasure-log.ts';
+import {
+  confirmServer,
+  createErasureLog,
+  hasRestarted,
+  type LogHead,
+  markWaiting,
+  readLogHead,
+  requireVersionSql,
+} from './erasure-log.ts';
 import { hasTable } from './erasure-table.ts';
 import type { Node } from '../node.ts';
 import type { OwnRegion } from '../regions/start.ts';
 import { describeRestore, hasUsersOrMembers, markErasuresApplied, RestoreCheck } from './restore-notice.ts';
+import { RegionGuard } from './region-guard.ts';
+import { everyNodeSupports } from '../roster.ts';
+import type { ChatNote, ErasureNote } from '../../users/types.ts';
 import type { NodePlugin } from '../types.ts';
 
 const POLL_MS = 500;
@@ -33,6 +52,7 @@ export class RestoreGuard implements NodePlugin {
   readonly #node: Node;
   readonly #options: GuardOptions;
   readonly #checks: readonly RestoreCheck[];
+  readonly #region: RegionGuard | null;
   readonly #closed = new AbortController();
   #state: 'starting' | 'following' | 'degraded' | 'failed' = 'starting';
   #problem = '';
@@ -46,6 +66,7 @@ export class RestoreGuard implements NodePlugin {
     this.copy = new ErasureCopy(node);
     this.#node = node;
     this.#options = options;
+    this.#region = options.region && new RegionGuard(node, options.region.database);
     this.#checks = [new RestoreCheck(node, null), ...(options.region === null ? [] : [new RestoreCheck(node, options.region)])];
   }
 
@@ -55,20 +76,37 @@ export class RestoreGuard implements NodePlugin {
     const { database, fleet } = node;
     const { position } = this.copy;
     await createErasureLog(database, fleet.name);
+    await migrateHistory(database); // the views in a backup of an earlier release refuse nothing
+    await this.#region?.start();
     const head = await readLogHead(database, fleet.name);
     // A disk snapshot keeps the database's identity.
     if (position !== null && compareHeads(position, head) > 0) await this.#checks[0]!.markRestored(head);
     if (position === null && head.settledAt === 0)
       for (const check of this.#checks) if (await check.contradictsWitness()) await check.markRestored(head);
+    const isRestarted = (await hasRestarted(database, fleet.name)) && (await this.#needsList());
     const isRestored = (await this.#findRestore()) !== null;
     const { settledAt } = await readLogHead(database, fleet.name);
     if (isRestored || settledAt > (position?.settledAt ?? 0)) await this.copy.putBack();
+    else if (isRestarted) await this.copy.putBackUnlogged();
     node.serve({ health: async () => ({ ok: true, reasons: [this.#reason ?? 'the node is starting'], halts: [] }) });
-    if (isRestored) await this.waitUntil(() => this.#collectCopies());
+    if (isRestored || isRestarted) await this.waitUntil(() => this.#collectCopies());
     if (this.#state === 'starting') await this.#startFollowing();
     node.monitor({ degraded: () => (this.#state === 'degraded' ? [this.#problem] : []) });
     node.beforeRenewal = () => this.#checkLog();
-    database.checkUsable = (connection) => this.#refuseShorterLog(connection);
+    // A restored database can be read before the next renewal. It counts as unavailable, except on the heartbeat's connection.
+    database.precondition = () =>
+      this.copy.hasErasures && this.#state !== 'degraded' ? requireVersionSql(fleet.name, this.#knownVersion) : null;
+  }
+
+  /** Adds to the log, so that a database from before now shows as restored. */
+  async append(notes: readonly (ErasureNote | ChatNote)[]): Promise<void> {
+    await this.copy.append(notes);
+    await this.#region?.countErasure().catch((error: unknown) => this.#warnOnce(error));
+  }
+
+  /** Opens the SQL views of the node's region, if it has every erasure. */
+  async confirmRegion(): Promise<void> {
+    await this.#region?.confirm(this.#watchesRestarts).catch((error: unknown) => this.#warnOnce(error));
   }
 
   /** Repeats `attempt` until it returns null instead of a reason to wait. */
@@ -87,26 +125,38 @@ export class RestoreGuard implements NodePlugin {
     if (this.#state !== 'following' || !this.#node.hasLease) return;
     await this.#upkeep;
     // Nodes that stop together can erase nothing more, so each of their copies is complete.
-    await this.copy.follow(({ state }) => state === 'up').catch(() => {});
+    await this.copy
+      .follow(({ state }) => state === 'up')
+      .then(() => this.#confirmServer())
+      .catch(() => {});
   }
 
   async #collectCopies(): Promise<string | null> {
+    const { database, fleet } = this.#node;
     const restored = await this.#findRestore();
-    if (restored === null) return null;
+    if (restored === null && !(await hasRestarted(database, fleet.name))) return null;
     const missing = await this.copy.announce();
     if (missing?.length === 0) {
-      await markErasuresApplied(this.#node.database, this.#node.fleet.name);
+      // A node whose copy is ahead of the database has marked it as restored before its announcement.
+      if ((await this.#findRestore()) === null) return null;
+      await markErasuresApplied(database, fleet.name);
       this.#node.report('warn', "the database was restored, so the erasures in the nodes' state directories are repeated");
-      return this.#findRestore();
+      return this.#collectCopies();
     }
+    const problem = restored === null ? `PostgreSQL at ${database.name} ${HAS_RESTARTED}` : describeRestore(restored);
+    if (!(await this.#needsList())) {
+      this.#degrade(problem);
+      return null;
+    }
+    await markWaiting(restored ?? database, fleet.name);
+    if (this.#options.region !== null) await markWaiting(this.#options.region.database, fleet.name);
     const nodes =
       missing === null ? 'the nodes that ran last' : `these nodes, which may know later erasures: ${missing.join(', ')}`;
-    if (await this.#needsList()) return `${restored}. Or start, with their old state directories, ${nodes}`;
-    this.#degrade(restored);
-    return null;
+    return `${problem}. Or start, with their old state directories, ${nodes}`;
   }
 
   async #startFollowing(): Promise<void> {
+    await this.#confirmServer(0);
     await this.#node.database.query('DELETE FROM skein.erasure_copy WHERE fleet = $1', [this.#node.fleet.name]);
     await this.copy.begin();
     this.#version = 0;
@@ -118,15 +168,13 @@ export class RestoreGuard implements NodePlugin {
     return Math.max(this.#version, this.copy.position?.version ?? 0);
   }
 
-  /**
-   * The database can return before the lease ends, and be read before the next renewal. If it has lost an erasure, it counts as
-   * unavailable, except on the heartbeat's connection.
-   */
-  async #refuseShorterLog(connection: Queryable): Promise<void> {
-    const known = this.#knownVersion;
-    if (known === 0 || this.#state === 'degraded') return;
-    const head = (await hasTable(connection, 'erasure_head')) ? await readLogHead(connection, this.#node.fleet.name) : null;
-    if (head === null || head.version < known) throw new StoreError('busy', describeRestore(this.#node.database));
+  /** A node of version 0.4.0, which lacks this feature, confirms no restart that it runs through. */
+  get #watchesRestarts(): boolean {
+    return everyNodeSupports(this.#node.view, 'work-ids');
+  }
+
+  #confirmServer(version = this.#knownVersion): Promise<boolean> {
+    return confirmServer(this.#node.database, this.#node.fleet.name, version, this.#watchesRestarts);
   }
 
   /** Runs before each renewal of the lease, and stops the node if the database has lost an erasure. */
@@ -155,13 +203,15 @@ export class RestoreGuard implements NodePlugin {
 
   /** Keeps the copy current, and checks the databases' identities once per lease period and after an outage. */
   async #keepUp(head: LogHead): Promise<void> {
+    if (this.#state === 'following' && (await this.#confirmServer())) this.#checkedAt = -Infinity;
     if (performance.now() - this.#checkedAt >= this.#node.fleet.leaseMs) {
       const wasCutOff = this.#checkedAt === -Infinity;
       const restored = await this.#findRestore();
       this.#checkedAt = performance.now();
-      if (restored !== null) return this.#onRestored(restored, null);
+      if (restored !== null) return this.#onRestored(describeRestore(restored), null);
       if (this.#state === 'degraded') return this.#startFollowing();
       await this.copy.exchangeRevocations({ withRegistry: wasCutOff });
+      await this.confirmRegion();
     }
     if (this.#state === 'following' && this.copy.isBehind(head)) await this.copy.follow();
   }
@@ -196,14 +246,25 @@ export class RestoreGuard implements NodePlugin {
     this.#node.report('warn', reason);
   }
 
-  async #findRestore(): Promise<string | null> {
-    for (const check of this.#checks) if (await check.isRestored()) return describeRestore(check.database);
+  /** Returns the database that was restored, if any. */
+  async #findRestore(): Promise<Database | null> {
+    const { database, fleet } = this.#node;
+    for (const check of this.#checks)
+      try {
+        if (await check.isRestored()) return check.database;
+      } catch (error) {
+        if (!isRestoreError(error)) throw error;
+        // If it was the main database's precondition that failed, this read fails too, and `#checkLog` takes over.
+        await check.markRestored(await readLogHead(database, fleet.name));
+        return check.database;
+      }
     return null;
   }
 
   async #needsList(): Promise<boolean> {
+    if (this.#options.hasUsers || this.copy.hasErasures) return true;
     const databases = [this.#node.heartbeatDatabase, ...this.#checks.slice(1).map(({ database }) => database)];
     for (const database of databases) if (await hasUsersOrMembers(database, this.#node.fleet.name)) return true;
-    return this.#options.hasUsers;
+    return false;
   }
 }

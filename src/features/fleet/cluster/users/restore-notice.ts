@@ -6,24 +6,30 @@
  * failover. The difference is that nodes keep running through a failover, so a node that saw the old timeline records the new one.
  *
  * Version 0.3.0 stored no identity, but its restored dump shows in the order of the tables' oids. A disk snapshot keeps the
- * identity, and shows only to a node whose state directory is ahead of it.
+ * identity, and shows only as a restart of the server (see `hasRestarted`).
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
-import { type Database, fleetHeads, migrateHistory } from '../../../../runtime/postgres/index.ts';
+import {
+  CHECK_FLEET,
+  type Database,
+  fleetHeads,
+  IDENTITY_SQL,
+  isRestoreError,
+  migrateHistory,
+  textSql,
+  userKeysSql,
+  WAS_RESTORED,
+} from '../../../../runtime/postgres/index.ts';
 import { contradictsWitness, nodeWitnessPath } from '../../../../runtime/postgres/witness.ts';
-import { createErasureLog, type LogHead, readLog } from './erasure-log.ts';
-import { hasPendingErasures, hasTable } from './erasure-table.ts';
+import { compareHeads, readPosition } from './erasure-copy.ts';
+import { createErasureLog, type LogHead, readLogHead } from './erasure-log.ts';
+import { hasTable } from './erasure-table.ts';
 import type { OwnRegion } from '../regions/start.ts';
-import type { ClusterNode } from '../types.ts';
+import type { ClusterNode, FleetSettings } from '../types.ts';
 
-const COPY = `SELECT 'skein.schema_version'::regclass::oid || '/' || oid AS value FROM pg_database WHERE datname = current_database()`;
-const SERVER = 'SELECT system_identifier::text AS value FROM pg_control_system()';
-const TIMELINE = 'SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) AS value';
 /** Skein creates `schema_version` before any other table, and a dump creates tables in the order of their names. */
 const IS_FROM_DUMP = `SELECT 1 WHERE 'skein.cluster_fleet'::regclass::oid < 'skein.schema_version'::regclass::oid`;
-const HAS_USERS = `SELECT 1 FROM skein.host host JOIN skein.record record ON record.host = host.id
-  WHERE host.realm = 'flow' AND split_part(host.name, '/', 1) = $1 AND record.room = 'flow' AND record."table" = 'user'
-    AND record.key > 'user/'::bytea AND record.key < 'user0'::bytea LIMIT 1`;
+const HAS_USERS = `${userKeysSql('$1', 'user')} LIMIT 1`;
 /** Only a member that joined with a token has the field `issuedAt`. */
 const HAS_MEMBERS = `SELECT 1 FROM skein.member_key WHERE fleet = $1 AND value LIKE '%"issuedAt":%' LIMIT 1`;
 const STORED = 'SELECT copy, server, timeline FROM skein.erasure_origin WHERE fleet = $1 AND region = $2';
@@ -36,10 +42,7 @@ const MAIN = '';
 type Identity = Readonly<Record<'copy' | 'server' | 'timeline', string | null>>;
 
 export function describeRestore({ name }: Database): string {
-  return (
-    `PostgreSQL at ${name} was restored or copied, so what was erased or revoked after its backup may be back: ` +
-    'run skein forget --apply FILE with the newest output of skein forget --list, or skein forget --none if there was nothing'
-  );
+  return `PostgreSQL at ${name} ${WAS_RESTORED}`;
 }
 
 export async function hasUsersOrMembers(database: Database, fleet: string): Promise<boolean> {
@@ -47,25 +50,41 @@ export async function hasUsersOrMembers(database: Database, fleet: string): Prom
 }
 
 /** For readers that bypass the nodes: throws while the database may have the data of erased users. It writes nothing. */
-export async function refuseUnerasedData(database: Database, fleet: string): Promise<void> {
-  const [stored] = (await hasTable(database, 'erasure_origin')) ? await database.query<Identity>(STORED, [fleet, MAIN]) : [];
-  const isRestored = differingParts(stored, await readIdentity(database)).length > 0;
-  if (isRestored && (await hasRows(database, 'record', HAS_USERS, fleet)))
-    throw new SkeinError('unavailable', describeRestore(database), { retryable: true });
-  if ((await hasPendingErasures(database, fleet)) || (await readLog(database, fleet, { isPending: true })).chats.length > 0)
-    throw new SkeinError('unavailable', `the fleet ${fleet} has yet to repeat its erasures after a restore: start a node`, {
-      retryable: true,
-    });
+export async function refuseUnerasedData(database: Database, fleet: FleetSettings, home?: string): Promise<void> {
+  const position = home === undefined ? null : readPosition(home, fleet);
+  const isBehind =
+    position !== null &&
+    (!(await hasTable(database, 'erasure_head')) || compareHeads(position, await readLogHead(database, fleet.name)) > 0) &&
+    (await hasRows(database, 'record', HAS_USERS, fleet.name));
+  const problem = isBehind ? describeRestore(database) : await findUnerasedData(database, fleet.name);
+  if (problem !== null) throw new SkeinError('unavailable', problem, { retryable: true });
+}
+
+/** Why the SQL views refuse the fleet's rows, or null. It needs no function, which a database of an earlier release lacks. */
+export async function findUnerasedData(database: Database, fleet: string): Promise<string | null> {
+  try {
+    await database.query(`DO $$ DECLARE given text := ${textSql(fleet)}; BEGIN ${CHECK_FLEET} END $$`);
+    return null;
+  } catch (error) {
+    if (isRestoreError(error)) return error.cause.message;
+    throw error;
+  }
 }
 
 /** Records that the fleet's databases lack no erasure. The nodes of a region record the identity of its database again. */
 export async function markErasuresApplied(database: Database, fleet: string): Promise<void> {
   await createErasureLog(database, fleet);
+  await database.query(
+    `UPDATE skein.erasure_head SET settled_at = greatest(settled_at + 1, $2), is_waiting = false,
+       server_started = CASE WHEN server_started IS NOT NULL AND NOT $3 THEN pg_postmaster_start_time() END WHERE fleet = $1`,
+    [fleet, Date.now(), database.trustsRestarts],
+  );
+  await recordIdentity(database, fleet);
+}
+
+/** Stores a database's identity in itself, and forgets those of the regions. */
+export async function recordIdentity(database: Database, fleet: string): Promise<void> {
   const { copy, server, timeline } = await readIdentity(database);
-  await database.query('UPDATE skein.erasure_head SET settled_at = greatest(settled_at + 1, $2) WHERE fleet = $1', [
-    fleet,
-    Date.now(),
-  ]);
   await database.query(
     `WITH regions AS (DELETE FROM skein.erasure_origin WHERE fleet = $1 AND region <> $2)
      INSERT INTO skein.erasure_origin VALUES ($1, $2, $3, $4, $5)
@@ -155,8 +174,8 @@ async function readIdentity(database: Database): Promise<Identity> {
     return null;
   };
   return {
-    copy: await read(COPY),
-    server: await read(SERVER).catch(unlessOutage),
-    timeline: await read(TIMELINE).catch(unlessOutage),
+    copy: await read(IDENTITY_SQL.copy),
+    server: await read(IDENTITY_SQL.server).catch(unlessOutage),
+    timeline: await read(IDENTITY_SQL.timeline).catch(unlessOutage),
   };
 }

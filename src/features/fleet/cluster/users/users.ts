@@ -18,7 +18,7 @@ import { completeErasures, repeatErasures } from '../../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../../users/jobs.ts';
 import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
-import { clearPendingChats, readLog } from './erasure-log.ts';
+import { clearPendingChats, notePartitions, readLog } from './erasure-log.ts';
 import type { RestoreGuard } from './restore-guard.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
@@ -31,13 +31,18 @@ export async function hasErasuresToRepeat(node: ClusterNode): Promise<boolean> {
 export function startUsers(
   node: ClusterNode,
   definition: FleetDefinition,
-  { users: partitions, otherFleets, withdraw, collectForErasure }: Partitions,
+  { users, otherFleets, withdraw, collectForErasure }: Partitions,
   guard: RestoreGuard,
   { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
 ): NodePlugin & { readonly methods: UserService; start(resume: () => void): Promise<void> } {
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
+  let since: readonly number[] = [];
+  const partitions = (): Holders['partitions'] => users().map(({ name, ask }, number) => ({ name, ask, since: since[number] }));
+  const readSince = async (): Promise<void> => {
+    since = await notePartitions(node.database, definition.name, users().length);
+  };
   // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
   // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
   const askNode = (name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<unknown> =>
@@ -93,8 +98,10 @@ export function startUsers(
   };
   const performOwn = async (task: NodeTask): Promise<unknown> => {
     const result = await askOwnNode(own, task);
-    if (task.do === 'note-chat') await guard.copy.append([task.chat]);
-    if (task.do === 'note' && task.phase === 'begin') await guard.copy.append([task.erasure]);
+    if (task.do === 'note-chat') await guard.append([task.chat]);
+    if (task.do === 'note' && task.phase === 'begin') await guard.append([task.erasure]);
+    // The end counts too, because a backup from the middle of an erasure still has the user's data.
+    if (task.do === 'note' && task.phase === 'end') await guard.append([]);
     return result;
   };
   const clearCompleted = async (): Promise<void> => {
@@ -142,6 +149,7 @@ export function startUsers(
     methods: {
       ...service,
       async performUserTask(task) {
+        if (task.do === 'repeat') await readSince();
         const result = await service.performUserTask(task);
         if (task.do !== 'repeat') return result;
         await clearCompleted();
@@ -153,6 +161,7 @@ export function startUsers(
      * messages are cancelled, their compensations must finish.
      */
     async start(resume) {
+      await readSince();
       for (const detail of await forgetPending()) warn(`an erasure is incomplete: ${detail}`);
       await guard.waitUntil(async () => {
         if (!(await hasErasuresToRepeat(node))) return null;
@@ -169,6 +178,7 @@ export function startUsers(
         }
       });
       resume();
+      await guard.confirmRegion();
       // Read the list before the application can add to it, because an erasure in progress looks like an interrupted one.
       const listed = readRepeatable(directory);
       if (Object.keys(userFields(definition)).length > 0 || listed !== null) void catchUp(listed);
