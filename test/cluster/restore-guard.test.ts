@@ -414,7 +414,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     const refused = Promise.withResolvers();
     const { query } = Database.prototype;
     const spy = vi.spyOn(Database.prototype, 'query').mockImplementation(async function (text, values) {
-      const isRecordRead = /^SELECT key, version/.test(text.text ?? text);
+      const isRecordRead = (text.text ?? text).startsWith('SELECT key, version');
       await (isRecordRead ? restored : refused).promise;
       return query.call(this, text, values).catch((error) => {
         if (error.message.includes('restored')) refused.resolve('refused');

@@ -133,7 +133,7 @@ export class Database implements Queryable {
   query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
     const condition = typeof text === 'string' ? this.precondition() : null;
     const isChecked = condition !== null && typeof text === 'string' && READ.test(text);
-    const statement = isChecked ? `SELECT * FROM (${text}) found WHERE (SELECT ${condition})` : text;
+    const statement = isChecked ? `SELECT * FROM (${text}) found WHERE ${condition}` : text;
     return this.#withConnection(false, (connection) => connection.query<Row>(statement, values));
   }
 
