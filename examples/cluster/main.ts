@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { connectFleet } from 'skein/fleet';
+import { connectFleet, SkeinError } from 'skein/fleet';
 import { Resolved, Ticket } from './fleet.ts';
 import { type Child, Workspace } from './processes.ts';
 import { missingServers, startNats, startPostgres } from './servers.ts';
@@ -12,7 +12,7 @@ import { missingServers, startNats, startPostgres } from './servers.ts';
 const TICKETS = 30;
 const PARTITIONS = 6;
 const LEASE_SECONDS = 4;
-const PATIENCE_MS = 180_000;
+const PATIENCE_MS = 900_000; // only ends a demonstration that hangs
 const SKEIN = [...process.execArgv, fileURLToPath(import.meta.resolve('skein/bin'))];
 const FLEET = fileURLToPath(new URL('fleet.ts', import.meta.url));
 
@@ -35,15 +35,18 @@ const interrupted = new Promise<number>((resolve) => {
   process.stdout.on('error', () => resolve(1));
 });
 const timedOut = sleep(PATIENCE_MS).then(() => Promise.reject(new Error(`no result after ${PATIENCE_MS / 1000} s`)));
+let result = '';
 const code = await Promise.race([demonstrate(), interrupted, timedOut]).catch((error: Error) => {
   console.error(`The demo failed: ${error.message}`);
   return 1;
 });
 await workspace.cleanUp();
 console.log(`Stopped every process and removed ${workspace.directory}`);
+if (result !== '') console.log(`\nResult: ${result}`);
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
+  console.log('Notice that the tickets opened on the killed node are resolved on the others, each exactly once.');
   console.log(`Starting PostgreSQL and NATS on 127.0.0.1, in ${workspace.directory}`);
   const [store, nats] = await Promise.all([startPostgres(workspace), startNats(workspace)]);
 
@@ -65,7 +68,7 @@ async function demonstrate(): Promise<number> {
   const killedAt = performance.now();
   console.log(`\nKilled node ${victim.name} with SIGKILL and deleted its disk. Waiting for its lease to expire.`);
   await untilBalanced(survivors);
-  console.log(`The takeover took ${((performance.now() - killedAt) / 1000).toFixed(1)} s.`);
+  const takeoverSeconds = (performance.now() - killedAt) / 1000;
 
   console.log('\nThe customers reply.');
   await Promise.all(messages.map(({ id }) => desk.signal(id, 'reply', {})));
@@ -80,7 +83,7 @@ async function demonstrate(): Promise<number> {
     console.log(`  ${String(routes.filter((one) => one === route).length).padStart(2)} ${route}`);
   const lost = tickets.filter((id) => !resolved.includes(id)).length;
   const repeated = resolved.length - new Set(resolved).size;
-  console.log(`${TICKETS - lost} of ${TICKETS} tickets finished: ${lost} lost, ${repeated} finished twice.\n`);
+  result = `${TICKETS - lost} of ${TICKETS} tickets finished: ${lost} lost, ${repeated} finished twice. The takeover took ${takeoverSeconds.toFixed(1)} s.`;
   return lost + repeated === 0 ? 0 : 1;
 }
 
@@ -111,6 +114,14 @@ function partitionsOf({ lines }: Node): string[] {
   return [...held].toSorted();
 }
 
+/** On a busy machine a node can lose its short lease, and its partitions are then unreachable for a while. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await sleep(100);
+  for (;;) {
+    try {
+      if (await condition()) return;
+    } catch (error) {
+      if (!(error instanceof SkeinError && error.code === 'unreachable')) throw error;
+    }
+    await sleep(100);
+  }
 }

@@ -15,10 +15,10 @@ await joinMesh({
     await sleep(Number(warmUpMs), undefined, { signal }); // stands for opening connections
     return config;
   },
-  commit(_, prepared) {
+  commit(_, prepared, { idempotencyKey }) {
     active = prepared;
     // The monotonic clock is the same for all processes of a machine, so main.ts can compare these times.
-    console.log(`switched to version ${active.version} at ${process.hrtime.bigint()}`);
+    console.log(`switched to version ${active.version} in action ${idempotencyKey} at ${process.hrtime.bigint()}`);
   },
   abort: ({ version }) => console.log(`discarded version ${version}, and stays on version ${active.version}`),
 });

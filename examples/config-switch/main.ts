@@ -18,7 +18,8 @@ const GATEWAYS = [
   { name: 'gateway-3', warmUpMs: 250, upstreams: ['green', 'canary'] },
   { name: 'gateway-4', warmUpMs: 500, upstreams: ['green'] },
 ];
-const MARGIN_MS = 500; // for the decision to reach every process, also on a busy machine
+const MARGIN_MS = 500; // for the decision to reach every process
+const MARGIN_MS_MAX = 32_000;
 const NODES = process.env['SKEIN_STORE'] && process.env['SKEIN_NATS'] ? 2 : 1;
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-demo-'));
@@ -36,6 +37,7 @@ rmSync(directory, { recursive: true, force: true });
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
+  console.log('Notice that slow and fast gateways switch together, and that none switches if one cannot.');
   const homes = Array.from({ length: NODES }, (_, index) => join(directory, `node-${index + 1}`));
   const nodes = homes.map((home) => start('skein/bin', ['up', pathOf('./fleet.ts'), '--home', home]));
   await Promise.all(nodes.map((node) => node.waitFor(/"event":"started"/)));
@@ -47,15 +49,14 @@ async function demonstrate(): Promise<number> {
   console.log(`Members: ${(await mesh.members()).map(({ name }) => name).join(', ')}`);
 
   console.log('\nSwitching to version 2. The gateways need between 10 and 500 ms to prepare.');
-  const switched = await mesh.act(Switch, { version: 2, upstream: 'green' }, { keep: true, marginMs: MARGIN_MS });
-  show(switched);
-  const committed = gateways.filter(({ name }) =>
-    switched.members.some((one) => one.name === name && one.outcome === 'committed'),
+  const switched = await untilAllCommit((marginMs) =>
+    mesh.act(Switch, { version: 2, upstream: 'green' }, { keep: true, marginMs }),
   );
-  const lines = await Promise.all(committed.map((gateway) => gateway.waitFor(/^switched to version 2 at (\d+)$/)));
+  const logged = new RegExp(`^switched to version 2 in action ${switched.id} at (\\d+)$`);
+  const lines = await Promise.all(gateways.map((gateway) => gateway.waitFor(logged)));
   const times = lines.map(([, nanoseconds]) => Number(nanoseconds) / 1e6);
-  const spread = times.length === 0 ? '' : `, within ${(Math.max(...times) - Math.min(...times)).toFixed(2)} ms of each other`;
-  console.log(`By their own logs, ${times.length} gateways switched${spread}.`);
+  const spreadMs = Math.max(...times) - Math.min(...times);
+  console.log(`By their own logs, ${times.length} gateways switched.`);
 
   console.log('\nSwitching to version 3, whose upstream one gateway cannot reach.');
   const refused = await mesh.act(Switch, { version: 3, upstream: 'canary' }, { keep: true, marginMs: MARGIN_MS });
@@ -68,7 +69,21 @@ async function demonstrate(): Promise<number> {
   const late = start('./gateway.ts', ['gateway-5', homes.at(-1)!, '10', 'green', 'canary']);
   const [, version] = await late.waitFor(/^switched to version (\d+)/);
   console.log(`By its own log, it switched to version ${version}.`);
+  console.log(
+    `\nResult: ${times.length} gateways switched within ${spreadMs.toFixed(2)} ms of each other, and ${strays.length} took the bad configuration.`,
+  );
   return version === '2' ? 0 : 1;
+}
+
+/** On a busy machine the decision can reach a member after the target time. The action is then repeated with twice the margin. */
+async function untilAllCommit(act: (marginMs: number) => Promise<ActResult>): Promise<ActResult> {
+  for (let marginMs = MARGIN_MS; marginMs <= MARGIN_MS_MAX; marginMs *= 2) {
+    const result = await act(marginMs);
+    show(result);
+    if (result.counts.committed === result.counts.invited) return result;
+    console.log(`Not every member switched with a margin of ${marginMs} ms.`);
+  }
+  throw new Error('the members did not switch together');
 }
 
 function show({ decision, counts, members }: ActResult): void {

@@ -36,6 +36,7 @@ describe('the demo scripts, with an empty HOME', () => {
     const { status, stdout, stderr } = start('main.ts');
     expect(status, stdout + stderr).toBe(0);
     expect(stdout).toContain('Success: all 3 tasks are on the branch skein/1.');
+    expect(stdout).toContain('Result: 3 tasks took 5 attempts, 1.67 times the minimum, and 2 flawed changes were stopped.');
     const stable = (text: string) => text.replaceAll(/\b[\da-f]{9}\b/g, 'COMMIT');
     const sample = blockOf(blocksOf('README.md'), { language: 'text' }).text.split('\n');
     expect(stable(stdout).split('\n')).toEqual(expect.arrayContaining(sample.filter((line) => line !== '...').map(stable)));

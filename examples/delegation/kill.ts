@@ -19,6 +19,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`);
 say(
   `starting a run with scripted agents in ${top}\nfour tasks can pass; one breaks tests (headers) and one skips a test (streams)`,
 );
+say('Notice that the resumed run commits only what the killed one had not.\n');
 const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2'), {
   cwd: top,
   stdio: ['ignore', 'ignore', 'pipe'],
@@ -52,6 +53,6 @@ const tests = spawnSync('node', ['--test'], { cwd: join(clone, 'tree'), encoding
 git(top, 'worktree', 'remove', '--force', join(clone, 'tree'));
 rmSync(clone, { recursive: true, force: true });
 say(
-  `\n${landed.length} commits on skein/1, ${twice.length} committed twice, tests in a fresh checkout: ${tests.status === 0 ? 'passed' : 'FAILED'}`,
+  `\nResult: ${landed.length} commits on skein/1, ${twice.length} committed twice, tests in a fresh checkout: ${tests.status === 0 ? 'passed' : 'FAILED'}`,
 );
 process.exit(tests.status === 0 && twice.length === 0 && landed.length === 4 && summary.landed === 4 ? 0 : 1);

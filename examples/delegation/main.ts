@@ -12,9 +12,11 @@ interface Summary {
     readonly id: string;
     readonly state: string;
     readonly evidence?: { readonly label: string };
-    readonly attempts: readonly { readonly outcome: string }[];
+    readonly attempts: readonly { readonly outcome: string; readonly role?: string }[];
   }[];
 }
+
+type Tasks = NonNullable<Summary['tasks']>;
 
 const top = makeDemonstration('tasks.md');
 const surface = { ...processSurface(), cwd: top };
@@ -32,12 +34,16 @@ async function skein(...args: string[]): Promise<number> {
   });
 }
 
-/** For each task, the outcomes of its attempts as the run recorded them. */
-async function outcomes(): Promise<Record<string, string>> {
+async function recordedTasks(): Promise<Tasks> {
   let json = '';
   await main(['runs', 'show', '1', '--json'], { ...surface, stdout: { ...piped, write: (text) => void (json += text) } });
   const { tasks }: Summary = JSON.parse(json);
   assert.ok(tasks !== undefined, `the demo's run did not start: ${json}`);
+  return tasks;
+}
+
+/** For each task, the outcomes of its attempts. */
+function outcomes(tasks: Tasks): Record<string, string> {
   return Object.fromEntries(
     tasks.map(({ id, attempts, evidence }) => [
       id,
@@ -48,18 +54,22 @@ async function outcomes(): Promise<Record<string, string>> {
 
 console.log(`Three tasks on the npm package light-my-request 6.8.1, checked by its own tests.
 Both bugs are in the published package; neither was planted. The agents are scripts, not
-models, and the first fix for each bug is flawed on purpose. Repository: ${top}`);
+models, and the first fix for each bug is flawed on purpose. Notice that the checks decide
+what is committed, whatever an agent claims. Repository: ${top}`);
 
 const fixes = { timeout: 'reproduced, sent-back, landed, confirmed', query: 'reproduced, refused, landed, confirmed' };
 await skein('run', 'tasks.md', '--agent', 'scripted', '--reproduce', 'tester', ...process.argv.slice(2));
-assert.deepEqual(await outcomes(), { ...fixes, ci: 'nothing, held' });
+assert.deepEqual(outcomes(await recordedTasks()), { ...fixes, ci: 'nothing, held' });
 assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);
-assert.deepEqual(await outcomes(), { ...fixes, ci: 'nothing, landed' });
+const tasks = await recordedTasks();
+assert.deepEqual(outcomes(tasks), { ...fixes, ci: 'nothing, landed' });
 assert.equal(await skein('verify', '1'), 0);
 
+const changes = tasks.flatMap(({ attempts }) => attempts).filter(({ role }) => role !== 'reproduction');
+const stopped = changes.filter(({ outcome }) => outcome !== 'landed');
 console.log(`
-Success: all 3 tasks are on the branch skein/1.
+Success: all ${tasks.length} tasks are on the branch skein/1.
   - Two bug fixes are ready, each confirmed by an independent test that failed before it.
   - One plausible fix passed every test, including its own, but lost the timeout event.
     The reproduction caught that, and the agent completed the fix.
@@ -68,4 +78,7 @@ Success: all 3 tasks are on the branch skein/1.
 
 Report:   ${top}/.skein/runs/1/report.html
 Commits:  git -C ${top} log --stat main..skein/1
-Next:     docs/getting-started.md, or more demos in examples/README.md`);
+Next:     docs/getting-started.md, or more demos in examples/README.md
+
+Result: ${tasks.length} tasks took ${changes.length} attempts, ${(changes.length / tasks.length).toFixed(2)} times the minimum, and ${stopped.length} flawed changes were stopped.
+The scripts set that ratio and use no tokens. npm run start:cost counts the tokens of a task.`);

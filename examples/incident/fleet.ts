@@ -6,9 +6,6 @@ import { IncidentStatus, shard } from 'skein/shards';
 import type { Screen } from './screen.ts';
 import type { ServiceState } from './service.ts';
 
-const BUSY_SHARE = 0.7; // of a worker's time: above it requests begin to wait for each other
-const DRAINED_MS = 5500; // for the requests that already wait, and for the measurements that confirm the recovery
-
 export const Repair = defineContract('repair', Type.Object({ service: Type.String() }), {
   result: Type.Object({ workers: Type.Integer(), recalled: Type.Union([Type.Integer(), Type.Null()]) }),
 });
@@ -20,16 +17,20 @@ const AddCapacity = defineContract(
 
 type OnWorker = (workers: number, planner: string, child: ChildProcess) => void;
 
-export function incidentFleet(url: string, screen: Screen, onWorker: OnWorker): FleetDefinition {
-  const application = shard('application', { offers: [Repair] }, async ({ service }, ctx) => {
+export function incidentFleet(
+  url: string,
+  screen: Screen,
+  isHealthy: () => Promise<boolean>,
+  onWorker: OnWorker,
+): FleetDefinition {
+  const application = shard('application', { offers: [Repair], timeoutMs: Infinity }, async ({ service }, ctx) => {
     await ctx.step('report', () => screen.say('application', `owns ${service}, opens an incident and requests capacity`));
     await ctx.call(IncidentStatus, { incident: service, status: 'open' });
     const [latest] = (await ctx.recall({ tags: [service], limit: 100 })).toSorted((a, b) => b.at - a.at);
     const recalled = latest === undefined ? null : Number(/(\d+) workers/.exec(latest.text)?.[1]);
     let workers = await ctx.call(AddCapacity, { incident: service, ...(recalled !== null && { recalled }) });
-    // The measured latency decides whether it is repaired. Until then the planner measures again.
-    while ((await ctx.waitForSignal('healthy', { timeoutMs: DRAINED_MS })) === null)
-      workers = await ctx.call(AddCapacity, { incident: service });
+    // The monitor decides whether it is repaired. Until then the planner measures again.
+    while (!(await ctx.step('verify', isHealthy))) workers = await ctx.call(AddCapacity, { incident: service });
     await ctx.call(IncidentStatus, { incident: service, status: 'resolved' });
     ctx.learn({ text: `${service} was slow and recovered with ${workers} workers`, tags: [service] });
     return { workers, recalled };
@@ -47,13 +48,12 @@ export function incidentFleet(url: string, screen: Screen, onWorker: OnWorker): 
   };
   const planner = shard(
     'planner',
-    { offers: [AddCapacity], kind: 'swat', concurrency: 1, instances },
+    { offers: [AddCapacity], kind: 'swat', concurrency: 1, timeoutMs: Infinity, instances },
     async ({ recalled }, ctx) => {
       const plan = await ctx.step('plan', async () => {
-        const { workers, perSecond, requestMs } = await ask(ctx.instance.resource, '/state');
-        const wanted = recalled ?? Math.ceil((perSecond * requestMs) / 1000 / BUSY_SHARE);
-        const why =
-          recalled === undefined ? `for ${perSecond} requests a second at ${requestMs.toFixed(0)} ms each` : 'as last time';
+        const { workers, customers } = await ask(ctx.instance.resource, '/state');
+        const wanted = recalled ?? customers;
+        const why = recalled === undefined ? `for ${customers} concurrent customers` : 'as last time';
         screen.say(ctx.instance.name, `plans ${wanted} workers ${why}; there are ${workers}`);
         return { workers, wanted };
       });

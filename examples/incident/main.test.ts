@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,11 +10,21 @@ it('an API that slows down is repaired although its planner is killed, and from 
   const home = mkdtempSync(join(tmpdir(), 'skein-incident-memory-'));
   onTestFinished(() => rmSync(home, { recursive: true }));
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
-  const run = () => JSON.parse(execFileSync(process.execPath, ['--conditions=skein-source', main, home], { encoding: 'utf8' }));
-  const { killed, finishedBy, known, recalled } = run();
-  expect([killed, finishedBy].toSorted((a, b) => a.localeCompare(b))).toEqual(['planner-1', 'planner-2']);
+  const run = () => {
+    const { status, stdout, stderr } = spawnSync(process.execPath, ['--conditions=skein-source', main, home], {
+      encoding: 'utf8',
+    });
+    expect(status, stderr).toBe(0);
+    expect(stderr).toMatch(
+      /Result: resolved [\d.]+ s after detection.* 0 rejected requests\.\nQueued requests went from [1-5] to 0,/,
+    );
+    return JSON.parse(stdout);
+  };
+  const { events, known, recalled } = run();
+  const progress = events.flatMap(({ what }) => /^(?:worker \d|killed)/.exec(what) ?? []);
+  expect(progress).toEqual(['worker 3', 'worker 4', 'killed', 'worker 5', 'worker 6', 'worker 7']);
   expect([known.status, recalled]).toEqual(['healthy', null]);
-  expect(known.workers).toBeGreaterThan(4);
+  expect(known.workers).toBe(7);
 
   const next = run();
   expect([next.known.status, next.recalled]).toEqual(['healthy', known.workers]);

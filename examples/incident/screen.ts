@@ -1,4 +1,6 @@
-/** What happens, a line for each with its second, and at the end latency and workers over time. Where it is piped: one JSON document. */
+/** Narrates each event with its second, and ends with latency and workers over time. A piped stdout gets one JSON document. */
+import type { Round } from './traffic.ts';
+
 const isTerminal = process.stdout.isTTY;
 const isColoured = isTerminal && (process.env['NO_COLOR'] ?? '') === '';
 const paint = (code: string, words: string): string => (isColoured ? `\u001b[${code}m${words}\u001b[0m` : words);
@@ -9,18 +11,20 @@ const BARS = '▁▂▃▄▅▆▇█';
 
 export type Tone = 'plain' | 'alarm' | 'good';
 
-export type Ending =
-  | { readonly ok: false; readonly why: string }
-  | {
-      readonly ok: true;
-      readonly killed: string;
-      readonly finishedBy: string;
-      /** What the fleet knows of the service. */
-      readonly known: Readonly<Record<string, unknown>>;
-      /** The number of workers that memory suggested. */
-      readonly recalled: number | null;
-      readonly refused: number;
-    };
+export interface Ending {
+  readonly ok: true;
+  readonly killed: string;
+  readonly finishedBy: string;
+  /** What the fleet knows of the service. */
+  readonly known: Readonly<Record<string, unknown>>;
+  /** The number of workers that memory suggested. */
+  readonly recalled: number | null;
+  readonly refused: number;
+  /** From the detection to the verified repair. */
+  readonly recoveryMs: number;
+  readonly detected: Round;
+  readonly verified: Round;
+}
 
 export class Screen {
   readonly #wantedMs: number;
@@ -54,24 +58,23 @@ export class Screen {
   }
 
   end(ending: Ending): void {
+    const { detected, verified } = ending;
     const all = this.#measured.map(({ p95Ms }) => p95Ms);
     const before = all[0] ?? 0;
     const worst = Math.max(...all);
-    const now = all.at(-1) ?? 0;
+    const now = verified.p95Ms;
     const latency = { wantedMs: this.#wantedMs, beforeMs: before, worstMs: worst, afterMs: now };
-    if (!isTerminal) {
-      console.log(JSON.stringify({ ...ending, latency, measured: this.#measured, events: this.#events }, null, 2));
-      return;
-    }
+    if (!isTerminal) console.log(JSON.stringify({ ...ending, latency, measured: this.#measured, events: this.#events }));
     const line = all.map((ms) => {
       const bar = BARS[Math.min(7, Math.floor((8 * ms) / (worst + 1)))]!;
       return ms > this.#wantedMs ? alarm(bar) : dim(bar);
     });
     this.#print(`\n  p95      ${line.join('')}  ${before} ms, ${alarm(`${worst} ms`)}, ${strong(`${now} ms`)}`);
     this.#print(`  workers  ${dim(this.#measured.map(({ workers }) => workers).join(''))}\n`);
-    if (!ending.ok) return this.#print(alarm(ending.why));
+    this.#print(`${ending.killed} was killed and ${ending.finishedBy} took over. Run it again, and the plan comes from memory.`);
     this.#print(
-      `${strong('Repaired.')} ${ending.killed} was killed and ${ending.finishedBy} took over; ${ending.refused} requests were rejected during the incident.`,
+      `${strong('Result:')} resolved ${(ending.recoveryMs / 1000).toFixed(1)} s after detection, with no operator and ${ending.refused} rejected requests.\n` +
+        `Queued requests went from ${detected.queued} to ${verified.queued}, and p95 latency from ${detected.p95Ms} to ${now} ms.`,
     );
   }
 
@@ -80,6 +83,6 @@ export class Screen {
   }
 
   #print(line: string): void {
-    if (isTerminal) console.log(line);
+    (isTerminal ? console.log : console.error)(line);
   }
 }

@@ -1,52 +1,47 @@
-/** Customers of a service who do not wait for each other: so many requests a second, whatever it does. Remembers what each took. */
-import { Agent, get } from 'node:http';
+/**
+ * The customers of a service. In each round they all send one request at once, and the next round starts when all have their reply.
+ * So a slow machine makes the rounds longer, but does not change how many workers they need.
+ */
+import { EventEmitter, once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 
-const TICK_MS = 10;
+const PAUSE_MS = 300;
 
-export class Traffic {
-  readonly #url: string;
-  readonly #agent = new Agent({ keepAlive: true, maxSockets: 1000 });
-  readonly #took: { readonly at: number; readonly ms: number }[] = [];
-  readonly #timer: NodeJS.Timeout;
-  #due = 0;
-  #last = performance.now();
-  perSecond = 0;
+export interface Round {
+  readonly requests: number;
+  /** The requests that found no free worker. */
+  readonly queued: number;
+  readonly p95Ms: number;
+}
+
+export class Traffic extends EventEmitter<{ start: []; round: [Round] }> {
+  customers = 0;
   refused = 0;
 
-  constructor(url: string) {
-    this.#url = url;
-    this.#timer = setInterval(() => this.#tick(), TICK_MS);
+  /** Sends rounds until there are no customers. */
+  async run(url: string): Promise<void> {
+    while (this.customers > 0) {
+      this.emit('start');
+      const replies = await Promise.all(Array.from({ length: this.customers }, (_, id) => this.#ask(`${url}/?customer=${id}`)));
+      const latencies = replies.map(({ ms }) => ms).toSorted((a, b) => a - b);
+      const queued = replies.filter(({ wasQueued }) => wasQueued).length;
+      this.emit('round', { requests: replies.length, queued, p95Ms: latencies[Math.ceil(0.95 * latencies.length) - 1]! });
+      await sleep(PAUSE_MS);
+    }
   }
 
-  /** ms that 95 of a hundred of the last `ms` did not exceed; null: there were none. */
-  p95(ms: number): number | null {
-    const since = performance.now() - ms;
-    const took = this.#took
-      .filter(({ at }) => at >= since)
-      .map((each) => each.ms)
-      .toSorted((a, b) => a - b);
-    return took[Math.ceil(took.length * 0.95) - 1] ?? null;
+  /** Resolves with the first round that starts after this call. */
+  async nextRound(): Promise<Round> {
+    await once(this, 'start');
+    const [round] = await once(this, 'round');
+    return round;
   }
 
-  end(): void {
-    clearInterval(this.#timer);
-    this.#agent.destroy();
-  }
-
-  #tick(): void {
-    const now = performance.now();
-    this.#due += ((now - this.#last) * this.perSecond) / 1000;
-    this.#last = now;
-    for (; this.#due >= 1; this.#due -= 1) this.#ask();
-  }
-
-  #ask(): void {
+  async #ask(url: string): Promise<{ ms: number; wasQueued: boolean }> {
     const began = performance.now();
-    const request = get(this.#url, { agent: this.#agent }, (response) => {
-      if (response.statusCode !== 200) this.refused += 1;
-      else this.#took.push({ at: performance.now(), ms: performance.now() - began });
-      response.resume();
-    });
-    request.on('error', () => {}); // it is over
+    const response = await fetch(url);
+    await response.text();
+    if (!response.ok) this.refused += 1;
+    return { ms: Math.round(performance.now() - began), wasQueued: response.headers.has('queued') };
   }
 }

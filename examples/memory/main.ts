@@ -15,23 +15,25 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const open = (name: Name, peers: 'machine' | 'none'): Promise<Memory> =>
   openMemory({ home, host: name, agent: `agent:memory/${name}`, peers });
 
-/** Waits until all replicas have the same texts in the scope and `enough` accepts them. */
-async function together(all: readonly Memory[], scope: string, enough: (texts: readonly string[]) => boolean): Promise<void> {
+/** Waits until all replicas have the same texts in the scope and `enough` accepts them. Returns the milliseconds that took. */
+async function together(all: readonly Memory[], scope: string, enough: (texts: readonly string[]) => boolean): Promise<number> {
   const seen = (each: Memory): readonly string[] =>
     each
       .engrams()
       .filter((engram) => engram.scope === scope && !engram.archived)
       .map(({ text }) => text)
       .toSorted();
-  for (let left = 600; left > 0; left--) {
+  const began = performance.now();
+  for (;;) {
     const [first, ...others] = all.map(seen);
-    if (enough(first!) && others.every((each) => each.join('\n') === first!.join('\n'))) return;
+    if (enough(first!) && others.every((each) => each.join('\n') === first!.join('\n')))
+      return Math.round(performance.now() - began);
     // oxlint-disable-next-line no-await-in-loop -- they talk meanwhile
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  throw new Error('the three replicas did not converge');
 }
 
+print('Notice that two contradicting offline writes both survive, and that one decision settles them on every host.\n');
 print('ann creates the harbour federation; ben and cleo join it from their own hosts');
 let ann = await open('ann', 'machine');
 let ben = await open('ben', 'machine');
@@ -49,16 +51,18 @@ await ben.close();
 ann = await open('ann', 'none');
 ben = await open('ben', 'none');
 const depth = { subject: 'depth at quay 4', relation: 'is', scope } as const;
-await ann.learn({ ...depth, object: '7 m', text: 'sounded at low tide', confidence: 900 });
-await ben.learn({ ...depth, object: '5 m', text: 'read from the old chart', confidence: 600 });
+const written = [
+  await ann.learn({ ...depth, object: '7 m', text: 'sounded at low tide', confidence: 900 }),
+  await ben.learn({ ...depth, object: '5 m', text: 'read from the old chart', confidence: 600 }),
+];
 print('  ann: 7 m, sounded at low tide          ben: 5 m, read from the old chart');
 await ann.close();
 await ben.close();
 
-print('\nboth are back online: nothing was lost, and every host shows the same conflict');
+print('\nboth are back online, and cleo, who wrote neither value, sees the conflict');
 ann = await open('ann', 'machine');
 ben = await open('ben', 'machine');
-await together([ann, ben, cleo], scope, (texts) => texts.length === 3);
+const mergedMs = await together([ann, ben, cleo], scope, (texts) => texts.length === 3);
 const [conflict] = await cleo.conflicts();
 if (conflict === undefined) throw new Error('expected a conflict about the depth');
 print(`  ◆ ${conflict.about}`);
@@ -67,7 +71,7 @@ for (const [i, side] of conflict.sides.entries())
 
 print('\nan operator resolves the conflict on the third host, in favour of the measurement');
 await cleo.resolve(conflict.id, { side: conflict.sides.findIndex(({ author }) => author.endsWith('/ann')) });
-await together([ann, ben, cleo], scope, (texts) => texts.length === 2);
+const resolvedMs = await together([ann, ben, cleo], scope, (texts) => texts.length === 2);
 for (const [name, each] of [
   ['ann', ann],
   ['ben', ben],
@@ -77,6 +81,10 @@ for (const [name, each] of [
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
   print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.why})`);
 }
+const unresolved = (await Promise.all([ann, ben, cleo].map((each) => each.conflicts()))).flat();
 for (const each of [ann, ben, cleo]) await each.close();
 rmSync(home, { recursive: true, force: true });
 print('\nTry it in your repository: skein memory learn, sync, conflicts, resolve.');
+print(`
+Result: ${conflict.sides.length} of ${written.length} offline writes survived, and ${unresolved.length} conflicts remain on ${AGENTS.length} replicas.
+Replication lag: they converged ${mergedMs} ms after both hosts were back, and ${resolvedMs} ms after the decision.`);

@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { Desk, type DeskRequest, type MeshReport, openMesh } from 'skein';
 import { meshPage } from 'skein/cli';
 
+const HEADLINE_KPIS = new Set(['operations that reached quorum', 'agents ready at T, over invited', 'cascade, p95']);
+
 const agents = Number(process.argv[2] ?? 30_000);
 const page = join(tmpdir(), 'skein-mesh-30k.html');
 const isColoured = process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
@@ -16,6 +18,7 @@ const dim = (text: string): string => (isColoured ? `\u001b[2m${text}\u001b[0m` 
 const strong = (text: string): string => (isColoured ? `\u001b[1m${text}\u001b[0m` : text);
 
 console.log(strong(`${agents} synthetic agents in this process`));
+console.log('Notice that fast and slow agents commit within 50 ms of one target time, before and after the failures.');
 console.log(dim('starting two host threads and measuring every agent five times\n'));
 const mesh = await openMesh({ agents, work: 'pace' });
 const desk = new Desk(mesh);
@@ -68,6 +71,12 @@ await say('Compare the measurements with their targets.', 'mesh kpis', { verb: '
 
 const { data } = await desk.answer({ verb: 'report' });
 writeFileSync(page, meshPage(data as MeshReport));
+const { operations, rows } = await mesh.kpis();
 await mesh.close();
-console.log(`HTML report        ${strong(page)}
-your own mesh     skein mesh up, then any command above in another terminal`);
+console.log(`HTML report       ${strong(page)}
+your own mesh     skein mesh up, then any command above in another terminal
+
+Result: ${agents.toLocaleString('en')} synthetic agents and ${operations} operations, failures included. A busy machine worsens these figures.`);
+for (const { name, label = name, value, target, met } of rows)
+  if (HEADLINE_KPIS.has(name))
+    console.log(`  ${label}: ${strong(value)}; target ${target}: ${met === null ? 'not measured' : met ? 'met' : 'missed'}`);

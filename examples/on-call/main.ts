@@ -13,7 +13,7 @@ const HELP = `Options:
   --yes        Approve without asking, as when the input is not a terminal
   --json       Print what happened as JSON, and the narration on standard error`;
 /** How long the demo may make no progress. */
-const PATIENCE_MS = 180_000;
+const PATIENCE_MS = 900_000;
 
 const options = parseOptions();
 if (missingServers.length > 0) exit(1, `This demo needs ${missingServers.join(' and ')}, from apt-get or brew.`);
@@ -33,11 +33,18 @@ await workspace.cleanUp();
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
+  say('Notice that one halt and one budget cover every part, and that the repeated outage is fixed from memory.');
   say(`Starting PostgreSQL, NATS and three nodes on 127.0.0.1, in ${workspace.directory}`);
   const world = await startWorld(workspace, options.kill === undefined ? null : Number(options.kill), say);
   const result = await play(world, confirm);
   if (options.json) console.log(JSON.stringify(result, null, 2));
   if (result.gateways.some(({ fails }) => fails)) throw new Error('a gateway still fails');
+  const { closed, approvals, budget, halt } = result;
+  const remembered = closed.filter(({ outcome }) => outcome === 'fixed from memory');
+  say(
+    `\nResult: ${closed.length} alerts closed, ${remembered.length} from memory, with ${approvals.length} approvals and ${halt.modelRequests} model calls during the halt.`,
+  );
+  say(`The shards, the gateways and the coding agent spent ${budget?.used.usd} USD of one budget, at made-up prices.`);
   return 0;
 }
 

@@ -13,6 +13,7 @@ test('with the mock, three reviewers agree and the silent one is aborted', async
   expect(stdout).toContain('a scripted mock');
   expect(stdout).toMatch(/security +reject: A stolen token would be valid for a year\./);
   expect(stdout).toMatch(/Decision: reject, by 3 of 5\.\nAborted: .*operations/);
+  expect(stdout).toMatch(/Result: the vote took \d+ ms, and waited for [34] of 5 reviewers\.\s*$/);
 });
 
 test('a configured endpoint gets the key, and replies that are no votes give no decision', async () => {

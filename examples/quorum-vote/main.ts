@@ -39,7 +39,9 @@ const home = mkdtempSync(join(tmpdir(), 'skein-vote-'));
 const app = await fleet({ name: 'review', agents: reviewers, budget: { tokens: 50_000 } }).open({ home });
 try {
   const proposal = process.argv[2] ?? 'Extend the lifetime of session tokens from one day to one year.';
+  console.log('Notice that the vote ends as soon as three agree, without waiting for the slowest reviewer.');
   console.log(`Proposal: ${proposal}\n`);
+  const began = performance.now();
   const vote = app.mesh.gather(
     Vote,
     { proposal },
@@ -54,6 +56,8 @@ try {
     reached ? `\nDecision: ${agreed[0]!.value.verdict}, by ${agreed.length} of ${invited}.` : `\nNo quorum: ${reason}.`,
   );
   if (unanswered.length > 0) console.log(`Aborted: ${unanswered.join(', ')}.`);
+  const tookMs = Math.round(performance.now() - began);
+  console.log(`Result: the vote took ${tookMs} ms, and waited for ${invited - unanswered.length} of ${invited} reviewers.`);
   process.exitCode = reached ? 0 : 1;
 } finally {
   await app.close();

@@ -28,16 +28,17 @@ git(clone, 'commit', '--no-verify', '-m', 'Start the shop');
 git(clone, 'remote', 'add', 'origin', bare);
 git(clone, 'push', '--no-verify', 'origin', 'main');
 
-const reported = new Set<string>();
+const redCommits = new Set<string>();
 const local = new LocalForge(bare, (commit): CommitCheck => {
   const isRed = git(bare, 'diff', `main...${commit}`).includes('console.log');
-  if (isRed && !reported.has(commit)) console.log('  CI          lint failed: remove console.log');
-  reported.add(commit);
+  if (isRed && !redCommits.has(commit)) console.log('  CI          lint failed: remove console.log');
+  if (isRed) redCommits.add(commit);
   return { name: 'lint', state: isRed ? 'failed' : 'passed', summary: isRed ? 'remove console.log' : '', url: '' };
 });
 const total = local.open('maintainer', 'Add up the prices of a cart');
 const shipping = local.open('maintainer', 'Add a function for the cost of shipping');
-console.log(`Ticket ${total} asks for a total, and ticket ${shipping} for the cost of shipping. Repository: ${clone}\n`);
+console.log(`Ticket ${total} asks for a total, and ticket ${shipping} for the cost of shipping. Repository: ${clone}`);
+console.log('Notice that the maintainer only comments and approves, and that the stranger is ignored.\n');
 
 function say(id: string, by: string, text: string, more: Parameters<LocalForge['say']>[3] = {}): void {
   console.log(`  ${by.padEnd(11)} on ticket ${id}: ${text}`);
@@ -79,10 +80,15 @@ try {
 
 assert.match(git(bare, 'show', 'main:total.js'), /^export const subtotal/);
 assert.match(git(bare, 'show', 'main:shipping.js'), /5/);
+const comments = [...local.tickets.values(), ...local.pulls.values()].flatMap((thread) => thread.comments);
+const byMaintainer = comments.filter(({ authors }) => authors.includes('maintainer'));
+const approvals = byMaintainer.filter(({ review }) => review === 'approved').length;
 console.log(`
 Success: both tickets are merged.
   - The agent asked a question and continued with the answer. A stranger's comment never reached it.
   - It fixed a red CI run and followed a line comment.
 
 Commits:  git -C ${bare} log --graph --oneline main
-Next:     docs/guides/watch.md`);
+Next:     docs/guides/watch.md
+
+Result: ${merged.size} of ${local.tickets.size} tickets merged. The maintainer gave ${byMaintainer.length - approvals} comments and ${approvals} approvals. Red CI runs: ${redCommits.size}.`);

@@ -35,7 +35,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the cluster demo', () =>
     expect(await demo.ended, demo.output).toBe(0);
     expect(demo.output).toMatch(/\d+ opened on a, resolved on [bc]/);
     expect(demo.output).not.toContain('resolved on a');
-    expect(demo.output).toContain('30 of 30 tickets finished: 0 lost, 0 finished twice');
+    expect(demo.output).toMatch(/Result: 30 of 30 tickets finished: 0 lost, 0 finished twice\. The takeover took [\d.]+ s\.\n$/);
     expect(leftovers(demo)).toEqual([]);
   });
 

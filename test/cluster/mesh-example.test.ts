@@ -7,17 +7,16 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../examples/config-switch/main.ts', import.meta.url));
 
-/** How many members are in time depends on the machine. What the demo reports must match its gateways' logs in any case. */
 async function demonstrate(variables = {}) {
   const { PATH, TMPDIR, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, TMPDIR, NODE_COMPILE_CACHE, ...variables };
   const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', MAIN], { env });
-  const [members, switched, refused, late] = stdout.split('\n\n');
+  const [members, switched, refused, late, result] = stdout.split('\n\n');
   expect(switched).toContain('Decision: commit');
-  expect(switched).toContain(`${switched.match(/gateway-\d: committed/g)?.length ?? 0} gateways switched`);
+  expect(result).toMatch(/^Result: 4 gateways switched within [\d.]+ ms of each other, and 0 took the bad configuration/);
   expect(refused).toMatch(/Decision: abort\. 0 of [^]*gateway-4: failed \(.*canary is unreachable[^]* 0 gateways switched/);
   expect(late).toContain('it switched to version 2');
-  return members;
+  return members.split('\n').at(-1);
 }
 
 it('the configuration switch runs without a server', async () => {

@@ -47,7 +47,6 @@ export async function play(world: World, confirm: () => Promise<boolean>) {
   const explanation = steps.map(({ who, what }) => `${who}: ${what}`);
   const excerpt = explanation.filter((line) => HIGHLIGHTS.test(line));
   say(`\n$ skein explain ${first.correlation}  # ${excerpt.length} of its ${steps.length} lines\n  ${excerpt.join('\n  ')}`);
-  say(`\nThe shards, the gateways and the coding agent spent ${budget?.used.usd} USD of one budget, at made-up prices.`);
   return {
     killed: world.killed,
     closed,

@@ -1,0 +1,20 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+
+// How many agents are on time depends on the machine. The result must agree with the mesh's own report in any case.
+it('the tour ends with the figures that the mesh measured', async ({ annotate }) => {
+  await annotate('runs a live mesh of 13 sectors');
+  const directory = mkdtempSync(join(tmpdir(), 'skein-tour-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const args = ['--conditions=skein-source', join(import.meta.dirname, 'main.ts'), '3900'];
+  const stdout = execFileSync(process.execPath, args, { env: { ...process.env, TMPDIR: directory }, encoding: 'utf8' });
+  const [tour, result] = stdout.split('\nResult: ');
+  expect(tour).toContain('300 agents of sector/12 killed');
+  expect(result).toMatch(/^3,900 synthetic agents/);
+  expect(result).toContain(`committed on time: ${/committed on time +([\d.]+ %)/.exec(tour)[1]}`);
+  expect(result).toMatch(/latency, p95: .*target <= 1,000 ms: (?:met|missed|not measured)\n$/);
+  expect(readFileSync(join(directory, 'skein-mesh-30k.html'), 'utf8')).toContain('sector 7 frozen');
+});
