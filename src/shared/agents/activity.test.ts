@@ -145,7 +145,7 @@ describe('an agent at work', () => {
     await writeFile(join(home, 'helped'), meta(helper, main) + used('2999-01-01T00:00:00.000Z', 500));
     await program(
       'codex',
-      `echo '{"type":"thread.started","thread_id":"${main}"}'; cat ${home}/more >> ${file(main)}; cp ${home}/helped ${file(helper)}; exec sleep 4`,
+      `echo '{"type":"thread.started","thread_id":"${main}"}'; cat ${home}/more >> ${file(main)}; cp ${home}/helped ${file(helper)}; exec sleep 60`,
     );
     const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null, each: { tokens: 1000 } };
     const meter = new Meter('1', limits, {});

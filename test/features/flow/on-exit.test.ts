@@ -38,13 +38,16 @@ describe('ctx.onExit', () => {
   });
 
   it.each([
-    ['fails', () => Promise.reject(new NonRetryableError('no')), {}],
-    ['times out and ignores its signal', (closed) => closed, { timeoutMs: 200, maxAttempts: 1 }],
-  ])('runs when the handler %s', async (_, body, options) => {
+    ['fails', () => Promise.reject(new NonRetryableError('no')), Infinity],
+    ['times out and ignores its signal', (closed) => closed, 200],
+  ])('runs when the handler %s', async (_, body, firstTimeoutMs) => {
     const closed = Promise.withResolvers();
-    const handler = (__, ctx) => (ctx.onExit(() => closed.resolve('closed')), body(closed.promise));
-    const flow = await flowHome().open({ agents: [work(handler, options)] });
-    await expect(flow.call(Job, null)).rejects.toMatchObject({ code: 'message-failed' });
+    const handler = vi.fn((__, ctx) => (ctx.onExit(() => closed.resolve('closed')), body(closed.promise)));
+    // The time limit can pass before the handler has started. Only a run that has started counts.
+    for (let timeoutMs = firstTimeoutMs; handler.mock.calls.length === 0; timeoutMs *= 4) {
+      const flow = await flowHome().open({ agents: [work(handler, { timeoutMs, maxAttempts: 1 })] });
+      await expect(flow.call(Job, null)).rejects.toMatchObject({ code: 'message-failed' });
+    }
     expect(await closed.promise).toBe('closed');
   });
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer, request as httpRequest, type RequestListener, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, says, type Script } from '../run/model-agent/endpoint.ts';
 
@@ -165,13 +165,21 @@ describe('a model server that fails', () => {
       else if (!isSilent) response.end('{"data":[]}');
     });
     const [other] = await servers([says('here')]);
+    // Only the silent server's health checks keep their time limit, so that a busy machine makes no other look silent.
+    const realFetch = fetch;
+    const patient = vi
+      .spyOn(globalThis, 'fetch')
+      .mockImplementation((url, init) =>
+        realFetch(url, isSilent && new URL(url).port === new URL(silent).port ? init : { ...init, signal: null }),
+      );
+    onTestFinished(() => patient.mockRestore());
     const models = await front([silent], { lookMs: 50 });
     const taken = new Promise<void>((resolve) => (asked = resolve));
     const alone = ask(models, chat('x'));
     await taken;
     expect((await alone).status).toBe(502);
     isSilent = false;
-    const both = await front([silent, other!.url], { lookMs: 400 }); // a busy machine must not make the other look silent
+    const both = await front([silent, other!.url], { lookMs: 400 });
     const answers = await Promise.all([ask(both, chat('x')), ask(both, chat('y'))]);
     expect(await Promise.all(answers.map((answer) => answer.text()))).toEqual([
       expect.stringContaining('here'),

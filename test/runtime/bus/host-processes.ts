@@ -1,6 +1,6 @@
 /** Hosts as processes of their own, seen from the test that starts, asks and kills them. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { hostAddress } from '../../../src/entry/index.ts';
@@ -15,8 +15,14 @@ const running: ChildProcess[] = [];
 export async function startHost(name: string, home: string, ...nats: readonly string[]): Promise<ChildProcess> {
   const child = fork(PROCESS, [name, home, ...nats], { execArgv: ['--conditions=skein-source'], stdio: 'inherit' });
   running.push(child);
-  await once(child, 'message');
+  await nextMessage(child);
   return child;
+}
+
+/** Rejects if the process ends first. */
+async function nextMessage(child: ChildProcess): Promise<Record<string, unknown>> {
+  for await (const [message] of on(child, 'message', { close: ['disconnect'] })) return message;
+  throw new Error(`the host has ended: ${child.spawnargs.join(' ')}`);
 }
 
 export async function kill(child: ChildProcess): Promise<void> {
@@ -33,7 +39,7 @@ export async function told(child: ChildProcess, order: Order): Promise<unknown> 
   child.send(order);
   const what = { give: 'given', rotate: 'rotated', report: 'report' }[order.do];
   for (;;) {
-    const [message] = (await once(child, 'message')) as [Record<string, unknown>];
+    const message = await nextMessage(child);
     if (what in message) return message[what];
   }
 }

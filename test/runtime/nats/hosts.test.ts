@@ -12,6 +12,14 @@ import { hasNats, NatsServer } from './server.ts';
 
 const CALLS_MAX = 100_000; // more than there is time for
 
+/** Waits for the first note. None would ever arrive once the sender has given up, so a dead letter fails the test. */
+function untilFirstNote(sender: ChildProcess, receiver: ChildProcess): Promise<void> {
+  return until(async () => {
+    expect((await report(sender)).dead).toEqual([]);
+    return Object.keys((await report(receiver)).notes).length > 0;
+  });
+}
+
 describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () => {
   let directory = '';
   let server: NatsServer;
@@ -96,15 +104,16 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     const east = await start('east');
     let west = await start('west');
     await told(east, { do: 'give', from: 0, count: 400, to: to('west') });
-    await until(async () => Object.keys((await report(west)).notes).length > 0);
+    await untilFirstNote(east, west);
     await kill(west);
     await told(east, { do: 'give', from: 400, count: 200, to: to('west') });
     west = await start('west');
     await told(west, { do: 'give', from: 0, count: 400, to: to('east') });
-    await until(async () => Object.keys((await report(east)).notes).length > 0);
+    await untilFirstNote(west, east);
     await server.kill();
     await told(east, { do: 'give', from: 600, count: 200, to: to('west') });
     await server.run();
+    await annotate('the server is back, and the hosts have to reconnect');
     await until(async () => (await report(west)).owed === 0 && (await report(east)).owed === 0);
     expect((await report(west)).notes).toEqual(numbers(800));
     expect((await report(east)).notes).toEqual(numbers(400));

@@ -46,7 +46,7 @@ export function alive(marked: string): number[] {
 }
 
 /** Waits for what is observed, never for time alone. */
-export async function until(what: string, holds: () => boolean, msMax = 5_000): Promise<number> {
+export async function until(what: string, holds: () => boolean, msMax = 50_000): Promise<number> {
   const began = performance.now();
   while (!holds()) {
     if (performance.now() - began > msMax) throw new Error(`after ${msMax} ms still not: ${what}`);

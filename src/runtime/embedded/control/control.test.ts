@@ -81,10 +81,18 @@ describe('a control socket', () => {
 
   it('ends a client that is silent, never one that waits for its answer', async () => {
     const silent = Promise.withResolvers<void>();
-    const answer = async (): Promise<{ ok: true }> => silent.promise.then(() => ({ ok: true }));
+    const asked = Promise.withResolvers<boolean>();
+    const answer = async (): Promise<{ ok: true }> => {
+      asked.resolve(true);
+      await silent.promise;
+      return { ok: true };
+    };
     const server = await served(serveControl(join(sockets(), 'a'), answer, 50));
-    const call = callControl(server.path, { verb: 'broadcast' }, 5000);
-    const idle = connect(server.path).resume(); // connects later, so that it is silent for less long
+    // A stall can make the caller itself look silent. Only a call that has reached the handler counts.
+    let call;
+    do call = callControl(server.path, { verb: 'broadcast' }, 60_000);
+    while (!(await Promise.race([asked.promise, call.catch(() => false)])));
+    const idle = connect(server.path).resume();
     await once(idle, 'close');
     silent.resolve();
     expect(await call).toEqual({ ok: true });

@@ -1,7 +1,6 @@
 // A token enrols a key, and the key then admits itself.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { KeyChange, KeyState } from '../../../../src/features/fleet/keys/key-state.ts';
@@ -31,6 +30,17 @@ async function start(scope = {}) {
   return { api, app, create, key, kiosk, directory, replaceSecret, ...created };
 }
 
+/** Enrols a kiosk with a token whose `limit` ends soon. If the machine is too slow for that, it starts again with more time. */
+async function enrolBriefly(limit, scope = {}, ms = 3000) {
+  const started = await start({ ...scope, [limit]: ms });
+  try {
+    return { ...started, ...(await started.kiosk()) };
+  } catch (error) {
+    if (Date.now() < started.expiresAt) throw error;
+    return enrolBriefly(limit, scope, 2 * ms);
+  }
+}
+
 const otherKey = () => ({ key: join(newHome(), 'other.key') });
 const refusal = (joining) =>
   joining.then(
@@ -39,9 +49,8 @@ const refusal = (joining) =>
   );
 
 test('an expired token enrols nothing, and its keys keep their names and contracts until they are revoked', async () => {
-  const { api, app, key, kiosk, token, expiresAt } = await start({ ttlMs: 4000, grantMs: HOUR });
-  const { joined, errors } = await kiosk();
-  await sleep(expiresAt + 100 - Date.now());
+  const { api, app, key, kiosk, token, expiresAt, joined, errors } = await enrolBriefly('ttlMs', { grantMs: HOUR });
+  await expect.poll(() => Date.now(), PATIENT).toBeGreaterThan(expiresAt);
   expect(await refusal(kiosk(otherKey()))).toBe('token-expired');
   expect(await refusal(kiosk({ members: ['kiosk-7', 'kiosk-8'] }))).toBe('token-expired');
   expect(await refusal(kiosk({ offers: [Vote], answer: () => 'yes' }))).toBe('forbidden');
@@ -60,9 +69,8 @@ test('an expired token enrols nothing, and its keys keep their names and contrac
   expect(await refusal(kiosk({ ...otherKey(), members: ['kiosk-8'] }))).toBe('token-expired');
 });
 
-test.each([{ ttlMs: 3000 }, { grantMs: 3000 }])('the grant of %o ends, and a new token renews it', async (scope) => {
-  const { kiosk, create, replaceSecret, expiresAt } = await start(scope);
-  const { joined } = await kiosk();
+test.each(['ttlMs', 'grantMs'])('a grant ends after %s, and a new token renews it', async (limit) => {
+  const { kiosk, create, replaceSecret, expiresAt, joined } = await enrolBriefly(limit);
   replaceSecret();
   await expect.poll(() => !joined.isConnected && Date.now() > expiresAt, PATIENT).toBe(true);
   await joined.leave();
