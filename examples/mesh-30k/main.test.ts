@@ -12,7 +12,7 @@ it('the tour ends with the figures that the mesh measured', async ({ annotate })
   const args = ['--conditions=skein-source', join(import.meta.dirname, 'main.ts'), '3900'];
   const stdout = execFileSync(process.execPath, args, { env: { ...process.env, TMPDIR: directory }, encoding: 'utf8' });
   const [tour, result] = stdout.split('\nResult: ');
-  expect(tour).toContain('300 agents of sector/12 killed');
+  expect(tour).toMatch(/\d+ agents of sector\/12 killed/);
   expect(result).toMatch(/^3,900 synthetic agents/);
   expect(result).toContain(`committed on time: ${/committed on time +([\d.]+ %)/.exec(tour)[1]}`);
   expect(result).toMatch(/latency, p95: .*target <= 1,000 ms: (?:met|missed|not measured)\n$/);

@@ -51,9 +51,7 @@ export async function startServers(workspace: Workspace, modelUrl: string): Prom
     nats,
     async startNodes(origin) {
       const nodes = await Promise.all(['a', 'b', 'c'].map((name) => startNode(name, origin)));
-      const count = ({ lines }: Node, change: string): number =>
-        lines.filter((line) => line.includes(`"change":"${change}"`)).length;
-      await until(() => nodes.every((node) => count(node, 'acquired') - count(node, 'released') >= PARTITIONS / nodes.length));
+      await until(() => nodes.every((node) => countPartitions(node) >= PARTITIONS / nodes.length));
       return nodes;
     },
     async skein(...args) {
@@ -63,6 +61,17 @@ export async function startServers(workspace: Workspace, modelUrl: string): Prom
       return lines.join('\n');
     },
   };
+}
+
+/** From the node's log. A partition whose lease is lost while it opens is released without having been acquired. */
+function countPartitions({ lines }: Node): number {
+  const held = new Set<string>();
+  for (const line of lines.filter((text) => text.includes('"event":"cluster"'))) {
+    const { change, host } = JSON.parse(line);
+    if (change === 'acquired') held.add(host);
+    if (change === 'released') held.delete(host);
+  }
+  return held.size;
 }
 
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {

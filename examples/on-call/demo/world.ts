@@ -27,6 +27,7 @@ export async function startWorld(workspace: Workspace, killSeed: number | null, 
   const connection = await connect({ servers: host, token: username });
   await (await jetstreamManager(connection)).streams.add({ name: 'alerts', subjects: ['alerts'] });
   const nodes = await cluster.startNodes(origin);
+  say('The nodes share the partitions. A gateway of the shop joins each.');
   const gateways = await Promise.all(
     nodes.map(({ name, directory }) => startGateway(`gateway-${name}`, { home: join(directory, '.skein'), origin }, reach)),
   );
