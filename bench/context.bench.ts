@@ -1,99 +1,94 @@
 /**
- * Prompt tokens that a real llama-server must evaluate for a run of the model agent, with and without the shared prefix and pruning.
- * Every request of `skein run` goes to the server, whose cache is on in every arm, and the reply comes from a script. Each arm has a
- * fresh server and runs one task at a time, so the counts do not depend on the machine. Needs llama-server and the full sandbox.
+ * The cost of a task: the prompt tokens that a real llama-server processes behind `skein models serve`. The requests are recorded from
+ * `skein run` with scripted replies, and each arm sends them to a fresh server. Needs llama-server and the full sandbox.
  */
-import { writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { skein } from '../test/features/run/process.ts';
-import { repository } from '../test/features/run/repositories.ts';
-import { clearLeavings } from '../test/leavings.ts';
-import { calls, endpoint, says } from '../test/features/run/model-agent/endpoint.ts';
+import { hasLlamaServer, sumTokens, type Tokens, withLlamaServer } from '../examples/cost/llama-server.ts';
+import { type ChatRequest, recordRun, withoutSharing } from '../examples/cost/record-run.ts';
+import { retriedTasks, scriptedTasks, withQuickCheck } from '../examples/cost/workload.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { startCounter } from './context/counter.ts';
-import { FILES, type Reply, type ScriptedTask, scriptedTasks } from './context/workload.ts';
+import { assertChecksPassed, seededDraw } from './context/tasks.ts';
 
-interface Tokens {
-  readonly name: string;
-  readonly uncached: number;
-  readonly all: number;
-}
+/** The requests of each attempt. */
+type Conversations = readonly (readonly ChatRequest[])[];
 
-const CACHE_READ_PRICE = 0.1; // of the input price
-
-/** `first` are calls that the model makes before those of its task. */
-async function run(name: string, tasks: readonly ScriptedTask[], context: object, first: readonly Reply[] = []): Promise<Tokens> {
-  const top = repository('bench-context', FILES);
-  const counter = await startCounter(dirname(top), Object.values(FILES).join('\n'));
-  const failed = Promise.withResolvers<never>();
-  let all = 0;
-  let cached = 0;
-  const server = await endpoint((response, sent) => {
-    const { messages } = sent.body;
-    const task = tasks.find(({ id }) => String(messages[1]!.content).includes(`Task ${id}: `))!;
-    const reply = [...first, ...task.replies][messages.filter(({ role }) => role === 'assistant').length];
-    const answer = async (): Promise<void> => {
-      const usage = await counter.count(sent.body);
-      if (reply === undefined && messages.at(-1)!.content !== 'all of them pass')
-        throw new Error(`the check of ${task.id} did not pass`);
-      all += usage.prompt_tokens;
-      cached += usage.prompt_tokens_details.cached_tokens;
-      (reply === undefined ? says('The function is marked as deprecated.') : calls(reply))(response, sent);
-    };
-    answer().catch(failed.reject);
-  });
-  try {
-    const agents = { scripted: { model: 'openai-compatible/tiny', baseUrl: server.url, context } };
-    writeFileSync(join(top, 'skein.yaml'), JSON.stringify({ agents, limits: { minutes: 30 } }));
-    writeFileSync(join(top, 'tasks.json'), JSON.stringify(tasks.map(({ id, title, checks }) => ({ id, title, checks }))));
-    const args = ['run', 'tasks.json', '--agent', 'scripted', '--check', 'true', '--max-agents', '1'];
-    const { document, out } = await Promise.race([skein(top, args).ended, failed.promise]);
-    if (document.landed !== tasks.length) throw new Error(`${name}: not every task landed: ${out.slice(0, 2000)}`);
-    return { name, uncached: all - cached, all };
-  } finally {
-    await server.close();
-    await counter.close();
-    clearLeavings();
-  }
-}
-
-const priced = ({ uncached, all }: Tokens): number => uncached + (all - uncached) * CACHE_READ_PRICE;
-
-function row(what: string, of: (tokens: Tokens) => number, ours: Tokens, baseline: Tokens): Measurement {
-  return {
-    name: `${what}: ${ours.name}`,
-    unit: '',
-    samples: [of(ours)],
-    baseline: { name: baseline.name, samples: [of(baseline)] },
-  };
-}
+const UNRELATED: ChatRequest = { messages: [{ role: 'user', content: 'Another client asks something else. '.repeat(40) }] };
 
 export default async function bench(): Promise<Measurement[]> {
-  const short = scriptedTasks(20, 1);
-  const neither = await run('neither', short, { share: false, prune: false });
-  const both = await run('sharing and pruning', short, { share: true, prune: true });
-  const shared = await run('sharing', short, { share: true, prune: false });
-  const pruned = await run('pruning', short, { share: false, prune: true });
-  const listing = await run('no map, one `list` per task', short, { map: 0 }, [['list', {}]]);
-  const blind = await run('no map, no `list`', short, { map: 0 });
-  const long = scriptedTasks(2, 24);
-  const longNeither = await run('neither', long, { share: false, prune: false });
-  const longShared = await run('sharing', long, { share: true, prune: false });
-  const longBoth = await run('sharing and pruning', long, { share: true, prune: true });
-  const uncached = (tokens: Tokens): number => tokens.uncached;
-  const SHORT = '20 short tasks, uncached tokens';
-  const LONG = '2 long tasks, uncached tokens';
+  if (!hasLlamaServer()) throw new Error('this benchmark needs llama-server on the PATH');
+  const attempts = await recordRun(scriptedTasks(seededDraw(1), 80).map(withQuickCheck), {});
+  assertChecksPassed(attempts);
+  const tasks = attempts.map(({ requests }) => requests);
+  const shared = await countEach(tasks);
+  const unshared = await countEach(tasks.map((requests) => requests.map(withoutSharing)));
   return [
-    { ...row(SHORT, uncached, both, neither), target: { ratio: 0.5 } },
-    row(SHORT, uncached, shared, neither),
-    row(SHORT, uncached, pruned, neither),
-    row(SHORT, uncached, shared, listing),
-    row(SHORT, uncached, shared, blind),
-    row('20 short tasks, price', priced, shared, listing),
-    row('20 short tasks, price', priced, shared, blind),
-    row(LONG, uncached, longShared, longNeither),
-    row(LONG, uncached, longBoth, longShared),
-    row('2 long tasks, all prompt tokens', ({ all }) => all, longBoth, longShared),
-    row('2 long tasks, price', priced, longBoth, longShared),
+    ...[5, 20, 80].map((n) => row(`${n} tasks`, mean(shared.slice(0, n)), 'no shared prefix', mean(unshared.slice(0, n)))),
+    row('80 tasks', mean(shared), 'all tokens sent', mean(shared, 'sent')),
+    ...(await measureEviction(tasks.slice(0, 5))),
+    await measureTurns(tasks.slice(0, 4)),
+    ...(await measureRetries(4)),
   ];
+}
+
+const mean = (counts: readonly Tokens[], kind: keyof Tokens = 'processed'): number => sumTokens(counts)[kind] / counts.length;
+
+function row(name: string, tokens: number, baseline: string, baselineTokens: number): Measurement {
+  return { name, unit: '', samples: [Math.round(tokens)], baseline: { name: baseline, samples: [Math.round(baselineTokens)] } };
+}
+
+function countEach(conversations: Conversations): Promise<Tokens[]> {
+  return withLlamaServer([], async (server) => {
+    const counts: Tokens[] = [];
+    for (const requests of conversations) counts.push(await server.count(requests));
+    return counts;
+  });
+}
+
+/** After each task, an unrelated request takes the server's only slot. */
+async function measureEviction(tasks: Conversations): Promise<Measurement[]> {
+  const measure = (...flags: string[]): Promise<number> =>
+    withLlamaServer(['--parallel', '1', ...flags], async (server) => {
+      const usesDisk = flags.includes('--slot-save-path');
+      const counts: Tokens[] = [];
+      for (const requests of tasks) {
+        counts.push(await server.count(requests));
+        if (usesDisk && counts.length === 1) await server.slot('save');
+        await server.count([UNRELATED]);
+        if (usesDisk) await server.slot('restore');
+      }
+      return mean(counts);
+    });
+  const lost = await measure('--cache-ram', '0');
+  const name = `${tasks.length} tasks, evicted prefix kept`;
+  return [
+    row(`${name} in memory`, await measure(), 'not kept', lost),
+    row(`${name} on disk`, await measure('--cache-ram', '0', '--slot-save-path', '.'), 'not kept', lost),
+  ];
+}
+
+/** Agents take turns, so that each request finds the previous agent's slot idle. */
+async function measureTurns(tasks: Conversations): Promise<Measurement> {
+  const steps = Math.max(...tasks.map(({ length }) => length));
+  const turns = Array.from({ length: steps }, (_, step) => tasks.flatMap((requests) => requests[step] ?? [])).flat();
+  const measure = async (requests: readonly ChatRequest[]): Promise<number> => mean(await countEach([requests])) / tasks.length;
+  return row(
+    `${tasks.length} tasks that take turns`,
+    await measure(turns),
+    'no shared prefix',
+    await measure(turns.map(withoutSharing)),
+  );
+}
+
+async function measureRetries(tasks: number): Promise<Measurement[]> {
+  const recorded = await recordRun(retriedTasks(seededDraw(1), tasks), {});
+  // The order of a run's retries depends on how long its checks take.
+  const attempts = recorded.toSorted((a, b) => a.retry - b.retry || a.task.localeCompare(b.task));
+  // The prefix is cached beforehand: as part of the first attempts, it would make retries look cheaper.
+  const [, ...counts] = await countEach([attempts[tasks - 1]!.requests.slice(0, 1), ...attempts.map(({ requests }) => requests)]);
+  return (['processed', 'sent'] as const).flatMap((kind) => {
+    const upTo = (attempt: number): number => sumTokens(counts.slice(0, attempt * tasks))[kind] / tasks;
+    return [
+      row(`With a repair, tokens ${kind}`, upTo(2), 'first attempt', upTo(1)),
+      row(`With a repair and a restart, tokens ${kind}`, upTo(3), 'first attempt', upTo(1)),
+    ];
+  });
 }

@@ -1,0 +1,65 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, describe, expect, it } from 'vitest';
+import { hasLlamaServer } from './llama-server.ts';
+import { recordRun, withoutSharing } from './record-run.ts';
+import { scriptedTasks, withQuickCheck } from './workload.ts';
+
+describe('npm run start:cost', { timeout: 600_000 }, () => {
+  const root = mkdtempSync(join(tmpdir(), 'skein-cost-test-'));
+  afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+  function expectSavings(PATH: string, label: string) {
+    const main = fileURLToPath(new URL('main.ts', import.meta.url));
+    const env = { PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root };
+    const { status, stdout, stderr } = spawnSync(process.execPath, ['--conditions=skein-source', main], {
+      env,
+      encoding: 'utf8',
+    });
+    expect(status, stdout + stderr).toBe(0);
+    const plain = stdout.replaceAll(/(?<=\d),/g, '');
+    const rows = [...plain.matchAll(/^task-\d +(\d+) +(\d+)$/gm)].map((row) => row.slice(1).map(Number));
+    const [first, ...later] = rows.map(([shared, unshared]) => unshared - shared);
+    expect(Math.abs(first)).toBeLessThan(10);
+    expect(later).toHaveLength(4);
+    // The map has 24,000 characters.
+    for (const saved of later) expect(saved).toBeGreaterThan(6_000);
+    const [, shown, mean] = /\n(.+): (\d+) prompt tokens a task instead of \d+ \(\d\d %\)\.\n$/.exec(plain);
+    expect(shown).toBe(label);
+    expect(Number(mean)).toBeCloseTo(rows.reduce((sum, [shared]) => sum + shared, 0) / 5, -1);
+    return stdout;
+  }
+
+  function hideLlama(directory: string) {
+    if (!existsSync(join(directory, 'llama-server'))) return directory;
+    const links = mkdtempSync(join(root, 'bin-'));
+    for (const name of readdirSync(directory)) if (name !== 'llama-server') symlinkSync(join(directory, name), join(links, name));
+    return links;
+  }
+
+  it.skipIf(!hasLlamaServer())(
+    'measures that only the first task pays for the map (needs llama-server)',
+    async ({ annotate }) => {
+      await annotate('runs five tasks and two servers');
+      expectSavings(process.env.PATH, 'Measured by llama.cpp');
+    },
+  );
+
+  it('computes the figure without llama.cpp, and says how to measure it', async ({ annotate }) => {
+    await annotate('runs five tasks');
+    const path = process.env.PATH.split(delimiter).map(hideLlama).join(delimiter);
+    expect(expectSavings(path, 'Computed, not measured')).toContain('install llama.cpp');
+  });
+
+  it('compares with exactly the requests that the agent sends with share: false', async ({ annotate }) => {
+    await annotate('makes two runs');
+    const tasks = scriptedTasks(() => 0, 1).map(withQuickCheck);
+    const [shared] = await recordRun(tasks, {});
+    const [unshared] = await recordRun(tasks, { share: false });
+    expect(shared.requests).not.toEqual(unshared.requests);
+    expect(shared.requests.map(withoutSharing)).toEqual(unshared.requests);
+  });
+});
