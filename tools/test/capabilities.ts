@@ -17,6 +17,7 @@ const PATTERNS = {
     '{src,test}/features/{llm,models}/**',
     'test/{chaos,manual}/model-servers',
     'test/real/{chat-page,kv-admission}',
+    'examples/cost/**',
   ],
   memory: [
     'src/core/trust/**',
@@ -34,7 +35,7 @@ const PATTERNS = {
     'test/chaos/liars',
     'test/real/{member-*,python-member}',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
-    'examples/{incident,quorum-vote}/**',
+    'examples/{incident,mesh-30k,quorum-vote}/**',
   ],
   surfaces: [
     '{src,test}/surfaces/**',

@@ -25,7 +25,7 @@ export const SLOW: readonly string[] = [
   'test/manual/*.test.ts',
   'test/features/llm/*.test.ts',
   'test/{features/fleet,surfaces/cli}/project/*.test.ts',
-  'examples/memory/main.test.ts',
+  'examples/{cost,memory}/main.test.ts',
   'src/features/run/goals/health/health.test.ts',
   'src/features/run/goals/lint/lint.test.ts',
   'src/features/run/goals/mutants/mutants.test.ts',
@@ -64,7 +64,7 @@ export const SLOW: readonly string[] = [
 export const LONG: readonly string[] = [
   'test/features/fleet/tracing/*.test.ts',
   'examples/delegation/demonstration.test.ts',
-  'examples/incident/main.test.ts',
+  'examples/{incident,mesh-30k}/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
   'test/operations/watch{,-linear,-provider,-restarts,-waits}.test.ts',
   'test/features/flow/killed.test.ts',
