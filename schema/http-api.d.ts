@@ -1119,6 +1119,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/mesh/register": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Make the serverless function at a URL a member */
+        readonly post: operations["registerFunction"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/mesh/revoke": {
         readonly parameters: {
             readonly query?: never;
@@ -3489,6 +3506,8 @@ export interface components {
             readonly clockOffsetMs: number | null;
             readonly clockBoundMs: number | null;
             readonly roundTripMs?: number;
+            /** @description Where a function member is called */
+            readonly url?: string;
         };
         /** MemberFailure */
         readonly MemberFailure: {
@@ -3836,6 +3855,14 @@ export interface components {
             readonly agent: string;
             readonly question: string;
             readonly since: string;
+        };
+        readonly RegisterFunctionRequest: {
+            readonly name: string;
+            readonly url: string;
+        };
+        /** @description The members whose state has changed */
+        readonly RegisterFunctionResponse: {
+            readonly members: readonly string[];
         };
         readonly RejectChangeRequest: {
             /** @description The commit that was reviewed. Fails if the task holds another */
@@ -6438,6 +6465,33 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["HealMembersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly registerFunction: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RegisterFunctionRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RegisterFunctionResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];
