@@ -463,3 +463,10 @@ test.for([
   const second = await decide({ ticket, state: { task }, handled: first.handles });
   expect(second.is).not.toBe('post');
 });
+
+test('a ticket whose CI has not started keeps its place in the queue for ten minutes, and then asks a person', async () => {
+  const after = (minutes) => decide({ pull: { checks: [], comments: [approved] }, state: expectsCi(minutes) });
+  const status = { state: 'in-review', obstacle: 'CI to report on the latest commit: ci' };
+  expect(await after(9)).toEqual({ is: 'wait', status, keepsPlace: true, until: NOW + 60_000 });
+  expect(await after(10)).toEqual({ is: 'wait', status: { ...status, remedy: expect.stringContaining('Start CI') } });
+});

@@ -461,6 +461,29 @@ describe('cancellation', () => {
     await run([trip, part], scenario, { seeds: 15 });
   });
 
+  it("frees the caller's concurrency slot while its callee compensates", async () => {
+    const log = [];
+    let refunds = 0;
+    const refund = () => (++refunds === 1 ? fails('busy', { retryAfterMs: 10 * MINUTE }) : log.push('refund'));
+    const part = agent('part', { offers: [Part] }, async (_, ctx) => {
+      ctx.onAbort('refund', refund, { maxAttempts: 2 });
+      await ctx.sleep(DAY);
+    });
+    const trip = async ({ key }, ctx) => {
+      await book(ctx, log, key);
+      if (key === 'a') await ctx.call(Part, { n: 1 });
+    };
+    await run([work(trip, { concurrency: 1 }), part], async (app) => {
+      const { id } = await app.send(Job, job);
+      await app.advance(HOUR);
+      await app.cancel(id);
+      await app.advance(MINUTE);
+      await app.send(Job, { key: 'b' });
+      await app.advance(HOUR);
+      expect(log).toEqual(['a', 'b', 'refund', 'undo a']);
+    });
+  });
+
   it('makes a failed compensation a dead letter that continues with it', async () => {
     const log = [];
     let isDown = true;

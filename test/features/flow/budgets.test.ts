@@ -11,13 +11,19 @@ import { eventually, Job, Note, open, outputsOf, scratch } from '../fleet/extern
 describe('accounts', () => {
   function accounts(own, whole = null, now = 0, records = new Map()) {
     const timers = new Map();
-    const out = { put: (_, key, value) => records.set(key, value), timer: (key, at) => timers.set(key, at), audit() {} };
+    const ledger = [];
+    const out = {
+      put: (_, key, value) => records.set(key, value),
+      timer: (key, at) => timers.set(key, at),
+      audit: ({ body }) => ledger.push(body),
+    };
     const budgets = new Budgets([{ name: 'a', budget: own }, { name: 'b' }], whole);
     for (const [key, value] of records) budgets.load(key, value);
     budgets.loaded(now, out);
     const paused = (at: number) => ['a', 'b', 'skein-memory'].filter((name) => budgets.isPaused(name, at, out));
     return {
       records,
+      ledger,
       timers,
       paused,
       status: () => budgets.status().get('a'),
@@ -31,6 +37,12 @@ describe('accounts', () => {
     expect(paused(0)).toEqual([]);
     spend({ usd: 0.1 });
     expect(paused(1e12)).toEqual(['a']);
+  });
+
+  it('record in the ledger only the spend that exhausts a budget', () => {
+    const { spend, ledger } = accounts({ tokens: 10, perMs: 1000 });
+    for (let n = 0; n < 3; n++) spend({ tokens: 6 });
+    expect(ledger).toMatchObject([{ budget_exhausted: 'a', limit: { tokens: 10 }, used: { tokens: 12 }, resumes_at: 1000 }]);
   });
 
   it("pause every agent but the system's for the fleet's budget", () => {

@@ -415,6 +415,37 @@ describe('a check beside the check of an earlier change', () => {
   });
 });
 
+it.each([
+  ['its reservation if it has no price', null, { cost: 5 * USD, tokens: 100, isEstimate: true }],
+  ['its declared price', USD, { cost: USD, tokens: 100 }],
+])('an agent that is interrupted before it reports the cost of its tokens is charged %s', (_, attemptPrice, used) => {
+  const agents = [agent('one', { usage: 'claude-stream-json', attemptPrice })];
+  const run = new Run({ agents, limits: { ...LIMITS, agentsMax: 1, attemptsMax: 1, costMax: 5 * USD } });
+  run.begin();
+  run.send(work.UsageIntent, { task: 'a', fence: run.task().fence, cost: null, tokens: 100, session: null });
+  run.end('agent/a', { status: 'unknown', detail: 'crash' });
+  expect(run.run.used).toEqual({ one: used });
+});
+
+it('starts no task after the time limit, even before its timer has fired', () => {
+  const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })] });
+  run.work();
+  run.compose();
+  run.check();
+  run.now += LIMITS.wallTime;
+  run.land();
+  expect(run.task('b')).toMatchObject({ state: 'ready', attempts: [] });
+});
+
+it('retries a failed landing without another check, and stops after three failures', () => {
+  const run = new Run();
+  run.work();
+  run.compose();
+  run.check();
+  for (let n = 0; n < 3; n++) run.end('land/a', { status: 'failed', retryable: true, detail: 'the branch is locked' });
+  expect([run.run.reason, run.task().state]).toEqual(['landing-refused', 'queued']);
+});
+
 describe('the reviewer', () => {
   it('is charged its declared price when it is interrupted, and its author is not', () => {
     const run = new Run({ reviewer: agent('one', { attemptPrice: USD }) });
@@ -713,6 +744,14 @@ describe('a usage limit', () => {
     expect(run.begin()).toMatchObject({ session: 's', continues: true });
     run.done('agent/a', ran());
     expect(run.run.usageLimits).toEqual([]);
+  });
+
+  it('is not what the run waits for until its probes have ended', () => {
+    const run = new Run({ probes: [{ name: 'lint', goal: 'lint', when: 'first', timeout: HOUR } as work.ProbeSpec] });
+    run.work('a', {}, limited(HOUR));
+    expect(run.wait).toBeNull();
+    run.done('probe/lint', { durationMs: 1, tasks: [], findings: [], more: 0, measures: [], notes: [] });
+    expect(run.wait).toEqual({ agent: 'one', until: HOUR });
   });
 
   it('lets another agent continue the task, unless the task names its agent', () => {

@@ -70,3 +70,11 @@ it('takes no signal for a reference, and refers to no earlier run', () => {
   values.beginRun();
   expect(values.share(`"${A}"`)).toBe(`"${A}"`);
 });
+
+it('stores a value whole in a new run, although the previous run has shared it', () => {
+  const values = new SharedValues();
+  values.restore(0, ended(`"${A}"`));
+  expect(isSharedResult(values.share(`["${A}"]`))).toBe(true);
+  values.beginRun();
+  expect(values.share(`["${A}"]`)).toBe(`["${A}"]`);
+});
