@@ -32,7 +32,7 @@ function arrivals(fleet: Fleet, agents: string, warmUp: number, count: number): 
       unit: '%',
       better: 'higher',
       samples: percent('hits'),
-      baseline: { name: 'act on receipt', samples: percent('ungatedHits') },
+      baseline: { name: 'prediction alone', samples: percent('ungatedHits') },
       target: { value: 99.9 },
     },
     { name: 'Extra messages to standbys for that', unit: '%', samples: percent('extra'), target: { value: 5 } },

@@ -69,8 +69,8 @@ export class Screen {
       const bar = BARS[Math.min(7, Math.floor((8 * ms) / (worst + 1)))]!;
       return ms > this.#wantedMs ? alarm(bar) : dim(bar);
     });
-    this.#print(`\n  p95      ${line.join('')}  ${before} ms, ${alarm(`${worst} ms`)}, ${strong(`${now} ms`)}`);
-    this.#print(`  workers  ${dim(this.#measured.map(({ workers }) => workers).join(''))}\n`);
+    this.#print(`\n  p95      ${line.join(' ')}  before ${before} ms, worst ${alarm(`${worst} ms`)}, now ${strong(`${now} ms`)}`);
+    this.#print(`  workers  ${dim(this.#measured.map(({ workers }) => workers).join(' '))}\n`);
     this.#print(`${ending.killed} was killed and ${ending.finishedBy} took over. Run it again, and the plan comes from memory.`);
     this.#print(
       `${strong('Result:')} resolved ${(ending.recoveryMs / 1000).toFixed(1)} s after detection, with no operator and ${ending.refused} rejected requests.\n` +

@@ -9,5 +9,5 @@ it('three agents on three hosts end with what a person decided', async ({ annota
   expect(said).toContain('◆ depth at quay 4 is');
   expect(said).toMatch(/Result: 2 of 2 offline writes survived, and 0 conflicts remain on 3 replicas\.\n.*converged \d+ ms.*\n$/);
   for (const name of ['ann', 'ben', 'cleo'])
-    expect(said).toMatch(new RegExp(`${name} +depth at quay 4 is 7 m: sounded at low tide`));
+    expect(said).toMatch(new RegExp(`${name} +depth at quay 4 is 7 m: sounded at low tide +\\(${name === 'ann' ? 90 : 72} %`));
 });

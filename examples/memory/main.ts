@@ -34,18 +34,18 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
 }
 
 print('Notice that two contradicting offline writes both survive, and that one decision settles them on every host.\n');
-print('ann creates the harbour federation; ben and cleo join it from their own hosts');
+print('ann creates the harbour federation; ben and cleo join it, and each trusts the others at 80 %');
 let ann = await open('ann', 'machine');
 let ben = await open('ben', 'machine');
 let cleo = await open('cleo', 'machine');
-const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo']);
+const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo'], { model: 'uniform', trust: 800 });
 await ben.join(id, ann.identity.address);
 await cleo.join(id, ann.identity.address);
 await ann.learn({ text: 'quay 4 is closed in easterly wind', scope });
 await together([ann, ben, cleo], scope, (texts) => texts.length === 1);
 print('  all three know: quay 4 is closed in easterly wind');
 
-print('\nann and ben go offline, and each measures the depth at quay 4');
+print('\nann and ben go offline, and each records the depth at quay 4');
 await ann.close();
 await ben.close();
 ann = await open('ann', 'none');
@@ -79,7 +79,7 @@ for (const [name, each] of [
 ] as const) {
   // oxlint-disable-next-line no-await-in-loop -- one after another, to be read
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
-  print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.why})`);
+  print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.confidence / 10} % confidence, after trust)`);
 }
 const unresolved = (await Promise.all([ann, ben, cleo].map((each) => each.conflicts()))).flat();
 for (const each of [ann, ben, cleo]) await each.close();

@@ -52,9 +52,12 @@ await say('Ask about the sector in plain English.', `mesh "what's happening in s
   verb: 'say',
   text: "what's happening in sector 12?",
 });
-await say('Restart them and replay the broadcast.', 'heal mesh', { verb: 'heal', target: 'mesh' });
+await say('Restart those that have not restarted automatically, and replay the broadcast.', 'heal mesh', {
+  verb: 'heal',
+  target: 'mesh',
+});
 mesh.remember('healed');
-await say('Kill the thread that holds half of the agents. It restarts with their state.', 'mesh kill host/1', {
+await say('Kill the thread that holds half of the agents. Synthetic agents restart with their state.', 'mesh kill host/1', {
   verb: 'kill',
   target: 'host/1',
 });
@@ -76,7 +79,9 @@ await mesh.close();
 console.log(`HTML report       ${strong(page)}
 your own mesh     skein mesh up, then any command above in another terminal
 
-Result: ${agents.toLocaleString('en')} synthetic agents and ${operations} operations, failures included. A busy machine worsens these figures.`);
+Result: ${agents.toLocaleString('en')} synthetic agents and ${operations} operations, failures included. The kills and a busy machine worsen these figures.`);
+const missed = rows.filter(({ met }) => met === false).map(({ name, label = name }) => label);
+console.log(`  missed targets: ${missed.join('; ') || 'none'}`);
 for (const { name, label = name, value, target, met } of rows)
   if (HEADLINE_KPIS.has(name))
     console.log(`  ${label}: ${strong(value)}; target ${target}: ${met === null ? 'not measured' : met ? 'met' : 'missed'}`);

@@ -86,6 +86,7 @@ export function checksOf({
 
 export function formatSummary(summary: Summary, analysis: Analysis): string {
   const { fills, meanBps } = summary.slippage.all;
+  const { p95, slo } = summary.flow;
   return [
     ...performanceTable(analysis).map(
       ([name = '', ...cells]) => name.padEnd(18) + cells.map((cell) => cell.padStart(15)).join(''),
@@ -95,6 +96,7 @@ export function formatSummary(summary: Summary, analysis: Analysis): string {
     `Changes of the Kelly fraction by the optimizer: ${summary.kelly_changes.length}.`,
     `Months in which housekeeping found the books correct: ${summary.reconciliations}.`,
     `A more risk-averse portfolio would have decided differently in ${summary.changed_portfolio.differing} sessions.`,
+    `From price to valuation, with prices sent in batches: p95 ${formatNumber(p95, 0)} ms, against an SLO of ${formatNumber(slo, 0)} ms.`,
     '',
     ...checksOf(summary).map(([claim, holds]) => `${holds ? 'ok    ' : 'FAILED'}  ${claim}`),
     '',

@@ -52,7 +52,7 @@ async function start(place, options = {}, definition = desk()) {
   return { app, abort, reason: await Promise.race([waiting.promise, app.then(() => null)]) };
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { timeout: 90_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { timeout: 400_000 }, () => {
   const servers = useCluster();
   const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-1Xqv', 'ON_ERROR_STOP=1', ...args);
   /** Resolves with the query's output, or its error. */

@@ -12,8 +12,10 @@ export const reporter = agent(
   (event, { state, setState, emit }) => {
     if ('severity' in event) return setState({ ...state, findings: [...state.findings, event] });
     const month = event.date.slice(0, 7);
-    if (month !== state.month && state.month !== '') emit(Statement, state);
-    const draft = month === state.month ? state : { ...initial, month, opening: state.closing };
+    // A finding can arrive before its day's valuation.
+    const { due = [], early = [] } = Object.groupBy(state.findings, ({ date }) => (date < month ? 'due' : 'early'));
+    if (month !== state.month && state.month !== '') emit(Statement, { ...state, findings: due });
+    const draft = month === state.month ? state : { ...initial, month, opening: state.closing, findings: early };
     const peak = Math.max(state.peak, event.equity);
     setState({ ...draft, closing: event.equity, peak, drawdown: Math.max(draft.drawdown, 1 - event.equity / peak) });
   },
