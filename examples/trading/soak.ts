@@ -4,7 +4,7 @@ import { DEFAULT_SEED, fileArchive, tradingDesk } from './fleet.ts';
 import { PaperVenue } from './paper-venue.ts';
 
 /** The venue fills an order at once and answers later, so that some kills come in between. */
-const RESPONSE_MS = 5_000;
+const RESPONSE_MS = 1_000;
 const ARCHIVE_FAILS_EVERY = 10;
 
 const venue = new PaperVenue('soak/venue.jsonl', DEFAULT_SEED);
