@@ -247,7 +247,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     for (const _ of range(4)) await running.call(Job, job);
     await until(async () => (await statusOf(running, 'slow')).waiting === 3 && (await running.records('outbound')).length === 0);
     const more = running.call(Job, job);
-    for (const _ of range(10)) expect(await statusOf(running, 'hopper')).toMatchObject({ done: 4, running: 0 });
+    // No event shows that a send is waiting. A slow machine can only hide a fault here, and never fail the test.
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    expect(await statusOf(running, 'hopper')).toMatchObject({ done: 4, running: 0 });
     go.resolve();
     await more;
   });
