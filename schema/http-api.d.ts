@@ -1416,7 +1416,7 @@ export interface paths {
             readonly cookie?: never;
         };
         /**
-         * Read the state of the numbered mesh
+         * Read the state of the standalone mesh
          * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
          */
         readonly get: operations["getMesh"];
@@ -3042,7 +3042,7 @@ export interface components {
             }[];
         };
         readonly GetMeshResponse: {
-            /** @description Null while no numbered mesh runs */
+            /** @description Null while no standalone mesh runs */
             readonly mesh: components["schemas"]["NumberedMesh"] | null;
         };
         readonly GetResultResponse: {

@@ -1,5 +1,5 @@
 /**
- * Backs up a numbered mesh (one opened with `openMesh`) to one file, and restores it. The file holds:
+ * Backs up a standalone mesh (one opened with `openMesh`) to one file, and restores it. The file holds:
  * - the stored records of the mesh's root: added agents, conflicts, quarantines and results
  * - each agent's latency measurements
  * - a snapshot of the agents' state

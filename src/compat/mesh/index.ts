@@ -1,4 +1,4 @@
-/** The numbered mesh: thousands of agents that act at a common target time, and the commands that operate them. */
+/** The standalone mesh: thousands of agents that act at a common target time, and the commands that operate them. */
 export { STRATEGIES as MESH_STRATEGIES } from './strategies.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export type { MeshCommandReply, MeshCommandRequest, MeshTop } from './commands.ts';

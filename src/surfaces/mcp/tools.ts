@@ -75,7 +75,7 @@ async function findMemories(location: Location): Promise<{ readonly home: string
   return { home, targets: selectMemories(home, null) };
 }
 
-/** The status of the numbered mesh of `skein mesh up`, or else of the members of a fleet's mesh. */
+/** The status of the standalone mesh of `skein mesh up`, or else of the members of a fleet's mesh. */
 async function meshStatusDocument(location: Location, target: string): Promise<object> {
   const status = await (await import('./mesh-status.ts')).meshStatus(location, target);
   return 'numbered' in status ? meshDocument('status', status.numbered) : membersDocument(status.fleet, status.members);

@@ -3,7 +3,7 @@
  * tracks which agents are alive, predicts how long each needs to be ready (its "impedance" or "lead"), plans when to instruct
  * each, and decides whether a quorum will make T.
  *
- * The files in this folder implement the numbered mesh of `openMesh`, whose agents form clusters and sectors:
+ * The files in this folder implement the standalone mesh of `openMesh`, whose agents form clusters and sectors:
  *   `MeshActor`    the actor of the root and of each regional coordinator
  *   `AgentActor`   the actor that plays one host's agents in a simulation
  *   `JobActor`     the actor for long-running jobs and questions to people

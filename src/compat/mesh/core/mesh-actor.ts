@@ -1,5 +1,5 @@
 /**
- * The `mesh` actor of a numbered mesh, in which thousands of agents commit operations at one target time. On one host it is the
+ * The `mesh` actor of a standalone mesh, in which thousands of agents commit operations at one target time. On one host it is the
  * root (also called the orchestrator). On other hosts it is the coordinator of a *region*, a set of sectors. On a single machine
  * it is both. It passes most messages to two classes: the `Conductor` drives operations, and the `Coordinator` manages the
  * region's agents.

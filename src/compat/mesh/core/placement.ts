@@ -1,5 +1,5 @@
 /**
- * The placement of a numbered mesh: which hosts run the root (the orchestrator), the coordinators and the agents. Sectors are
+ * The placement of a standalone mesh: which hosts run the root (the orchestrator), the coordinators and the agents. Sectors are
  * assigned round-robin to coordinators, and a coordinator's sectors are its "region". Clusters are assigned round-robin to hosts,
  * and clusters that were moved since are tracked as exceptions. It knows nothing about health.
  */

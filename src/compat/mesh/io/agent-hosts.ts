@@ -1,5 +1,5 @@
 /**
- * Supervises the hosts of a numbered mesh. Each host is a worker thread that runs many agents, which either do synthetic work or
+ * Supervises the hosts of a standalone mesh. Each host is a worker thread that runs many agents, which either do synthetic work or
  * call the user's module. This class starts and stops the threads, can inject failures, and owns the hub of the bus that connects
  * them to the root.
  *

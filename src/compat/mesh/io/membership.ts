@@ -1,5 +1,5 @@
 /**
- * Creates the identities of a numbered mesh's root and of the threads that host its agents. Each has its own key, certified by a
+ * Creates the identities of a standalone mesh's root and of the threads that host its agents. Each has its own key, certified by a
  * temporary authority that is never stored. A thread gets only its own key seed and the public membership records.
  */
 import { randomBytes } from 'node:crypto';

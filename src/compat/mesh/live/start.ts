@@ -1,5 +1,5 @@
 /**
- * Starts the parts of a numbered mesh: the worker threads that hold the agents, and the root host with its two actors, one for
+ * Starts the parts of a standalone mesh: the worker threads that hold the agents, and the root host with its two actors, one for
  * the mesh and one for long-running jobs.
  */
 import { mkdtempSync, rmSync } from 'node:fs';

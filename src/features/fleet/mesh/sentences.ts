@@ -4,7 +4,7 @@
  * the quarantine. So does a broadcast, a question to the members or a task, because each may cost money.
  *
  * `parseSentence` turns a sentence into `Call`s, each of which names a command (`tool`) and its targets. That parser was written
- * for the numbered mesh (`openMesh`), whose agents have numbers instead of names.
+ * for the standalone mesh (`openMesh`), whose agents have numbers instead of names.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
@@ -170,7 +170,7 @@ class SentenceInterpreter {
       throw unclearError(
         tool === 'kpis' || tool === 'daily'
           ? `for this report, run skein mesh ${tool}`
-          : `"${tool.replace('_', ' ')}" works only in a numbered mesh`,
+          : `"${tool.replace('_', ' ')}" works only in a standalone mesh`,
       );
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);

@@ -1,5 +1,5 @@
 /**
- * The structure of a numbered mesh: agents form clusters, and clusters form sectors. Agents have consecutive numbers that are
+ * The structure of a standalone mesh: agents form clusters, and clusters form sectors. Agents have consecutive numbers that are
  * never reused, and each has a latency class, such as edge or GPU (`CLASSES`). Each cluster has a parent sector and a second
  * sector as a backup. The roles of cluster lead and sector coordinator are held by ordinary agents, so any healthy agent can take
  * over. This file knows nothing about health or time; the caller says which agents are healthy.

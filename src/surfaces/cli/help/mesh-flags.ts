@@ -2,7 +2,7 @@
  * The flags of the mesh commands. They are separate from the command table because the commands' implementations read them too,
  * and importing the table would be a cycle.
  *
- * The commands address two kinds of mesh: the named members of a running fleet, and a numbered mesh, which `skein mesh up`
+ * The commands address two kinds of mesh: the named members of a running fleet, and a standalone mesh, which `skein mesh up`
  * starts. In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
  */
 import {
@@ -191,7 +191,7 @@ export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new 
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);
 
-// All flags of `skein mesh`. A subcommand of a numbered mesh ignores the flags of the other such subcommands. Their types are
+// All flags of `skein mesh`. A subcommand of a standalone mesh ignores the flags of the other such subcommands. Their types are
 // therefore given with `acceptsIn`, so that an ignored flag is not validated.
 export const MESH_FLAGS: Flags = {
   agents: {

@@ -25,7 +25,7 @@ function strategy(...own: readonly string[]): FlagType {
 }
 
 const WHICH_MESH =
-  'It addresses the numbered mesh if one is running, and otherwise the running fleet. `--fleet` or `--store` selects a fleet in any case.';
+  'It addresses the standalone mesh if one is running, and otherwise the running fleet. `--fleet` or `--store` selects a fleet in any case.';
 
 export const MESH: Commands = {
   mesh: {
@@ -35,7 +35,7 @@ export const MESH: Commands = {
     summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
       '`members`, `act` and `gather` address the named members of a running fleet, embedded or a cluster. A contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input.',
-      '`status`, `freeze`, `thaw`, `daily` and `kpis` work on either kind of mesh. `up` starts a standalone, numbered mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
+      '`status`, `freeze`, `thaw`, `daily` and `kpis` work on either kind of mesh. `up` starts a standalone, standalone mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
       'Instead of a subcommand you can give either kind of mesh a sentence such as "what\'s happening in sector 7?" or "route around them". A sentence is understood as a whole or refused, and a change runs only after "do it". No model is used unless you name one.',
     ],
     subcommands: [
@@ -48,7 +48,7 @@ export const MESH: Commands = {
       ['clear <contract>', 'Delete the current values that `act --keep` has stored'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
       ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
-      ['up', 'Start a numbered mesh in the foreground'],
+      ['up', 'Start a standalone mesh in the foreground'],
       ['down', 'Stop the mesh'],
       ['freeze [target]', 'Accept no new work. For a fleet: quarantine a member, cluster or sector'],
       ['thaw [target]', 'End a freeze'],
@@ -75,7 +75,7 @@ export const MESH: Commands = {
     examples: [
       [`skein mesh act switch '{"version":2}' --at +30s`, 'Have every member switch in 30 seconds'],
       [`skein mesh gather vote '{"text":"ship?"}' --quorum 3`, 'Stop at three answers'],
-      ['skein mesh up --agents 30000', 'Start a numbered mesh; use it from another terminal'],
+      ['skein mesh up --agents 30000', 'Start a standalone mesh; use it from another terminal'],
       ['skein mesh kill 1%', 'Kill some agents and watch the mesh recover'],
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
       ['skein mesh "heal sector 7"', 'Show a plan; `skein mesh "do it"` runs it'],

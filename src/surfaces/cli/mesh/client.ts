@@ -1,5 +1,5 @@
 /**
- * The client that the commands for a numbered mesh share. A numbered mesh is the single process of numbered agents that
+ * The client that the commands for a standalone mesh share. A standalone mesh is the single process of numbered agents that
  * `skein mesh up` starts. The other kind of mesh consists of a fleet's named members (`members.ts`).
  *
  * `callMesh` sends one request over the mesh's command socket. In the reply, `says` holds the lines of text to print, and `jobs`
@@ -87,7 +87,7 @@ export async function askAgents(
   return askMesh(fullRequest, flags, surface);
 }
 
-/** Whether `broadcast`, `ask`, `delegate` or `top` has a flag that a numbered mesh would have to ignore. */
+/** Whether `broadcast`, `ask`, `delegate` or `top` has a flag that a standalone mesh would have to ignore. */
 export function hasFleetFlag(flags: Parsed): boolean {
   return flags.all('label').length > 0 || ['key', 'timeout', 'home', 'nats'].some((name) => flags.text(name) !== null);
 }
@@ -96,7 +96,7 @@ export function hasFleetFlag(flags: Parsed): boolean {
  * Decides which kind of mesh a command addresses. Returns the module `members.ts` for a fleet's members, or null for a numbered
  * mesh. The first rule that applies decides:
  * 1. With `--fleet` or `--store`, it is the fleet.
- * 2. If a numbered mesh runs, it is that mesh, unless `isMember` says that the command's argument can only name a fleet's member.
+ * 2. If a standalone mesh runs, it is that mesh, unless `isMember` says that the command's argument can only name a fleet's member.
  * 3. If there is a fleet, it is the fleet.
  */
 export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {

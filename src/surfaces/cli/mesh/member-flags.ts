@@ -10,7 +10,7 @@ import type { CascadeOptions } from '../../../features/flow/definition/mesh-type
 /** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const memberFlags = MEMBER_COMMAND_FLAGS.get(action);
-  // A subcommand for a fleet's members accepts only its own flags. A subcommand of a numbered mesh refuses the members' flags,
+  // A subcommand for a fleet's members accepts only its own flags. A subcommand of a standalone mesh refuses the members' flags,
   // except for those in `allowed`. For compatibility, it accepts and ignores the flags of other numbered-mesh subcommands.
   const flagsToCheck = memberFlags === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
   const allowed = memberFlags ?? [

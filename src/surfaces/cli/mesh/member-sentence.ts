@@ -31,7 +31,7 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     const file = join(home, `mesh-conversation-${fleetKey}.json`);
     const before = takeConversation(file, surface.now());
     if ((flags.text('model') ?? 'none') !== 'none')
-      throw failure('usage', '--model works only in a numbered mesh', 'skein help mesh');
+      throw failure('usage', '--model works only in a standalone mesh', 'skein help mesh');
     createStateDirectory(home);
     const gather = gatherThrough(connection, announcePeople(surface));
     const mesh = createMeshClient(connection, gather);

@@ -26,7 +26,7 @@ type Verb = keyof MeshTextMethods;
 type Options = MeshAskOptions & MeshBroadcastOptions & MeshDelegateOptions;
 
 const SHOWN_MAX = 10;
-/** The flags that only a numbered mesh supports. */
+/** The flags that only a standalone mesh supports. */
 const UNSUPPORTED: Readonly<Record<Verb, readonly string[]>> = {
   broadcast: ['strategy'],
   ask: ['strategy', 'at'],
@@ -122,7 +122,7 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
   const stray = UNSUPPORTED[verb].find(
     (name) => flags.text(name) !== null && !(name === 'strategy' && /^(?:gather|direct)$/.test(flags.text(name)!)),
   );
-  if (stray !== undefined) throw failure('usage', `--${stray} works only in a numbered mesh`, `skein help ${verb}`);
+  if (stray !== undefined) throw failure('usage', `--${stray} works only in a standalone mesh`, `skein help ${verb}`);
   const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');

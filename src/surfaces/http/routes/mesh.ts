@@ -88,10 +88,12 @@ export const MESH_ROUTES: readonly Route[] = [
     id: 'getMesh',
     method: 'GET',
     path: '/mesh',
-    summary: 'Read the state of the numbered mesh',
+    summary: 'Read the state of the standalone mesh',
     role: 'viewer',
     live: 500,
-    response: Type.Object({ mesh: Type.Union([NumberedMesh, Type.Null()], { description: 'Null while no numbered mesh runs' }) }),
+    response: Type.Object({
+      mesh: Type.Union([NumberedMesh, Type.Null()], { description: 'Null while no standalone mesh runs' }),
+    }),
     handle: async ({ context }) => ({ mesh: await liveMesh(context) }),
   }),
 ];

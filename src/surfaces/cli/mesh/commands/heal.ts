@@ -1,4 +1,4 @@
-/** `skein heal`: restarts the offline agents of a numbered mesh, or ends the quarantine of a fleet's members. */
+/** `skein heal`: restarts the offline agents of a standalone mesh, or ends the quarantine of a fleet's members. */
 import { normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, memberCommandsIfFleet } from '../client.ts';

@@ -1,5 +1,5 @@
 /**
- * `skein mesh`: starts, stops and administers a numbered mesh, which is one process of numbered agents on this machine. Most
+ * `skein mesh`: starts, stops and administers a standalone mesh, which is one process of numbered agents on this machine. Most
  * subcommands build a request for `askMesh`, which sends it to that process and prints the answer.
  *
  * The subcommands `members`, `act` and `gather` address the named members of a fleet instead. Arguments that are not a subcommand

@@ -1,5 +1,5 @@
 /**
- * The Mesh section of the console. It lists the members of running fleets. For the numbered mesh, which `skein mesh up` runs, it
+ * The Mesh section of the console. It lists the members of running fleets. For the standalone mesh, which `skein mesh up` runs, it
  * shows a summary, a map of the agents, charts of the last operation, and the details of the selected sector.
  *
  * The map is drawn from `moment`, a snapshot of all agents. Its `cells` have one byte for each agent: the lowest three bits are
@@ -71,7 +71,7 @@ function MeshView(): View {
   );
 }
 
-/** The dashboard of the numbered mesh. `mesh.at` is the time of the data, and `mesh.last` is the latest operation. */
+/** The dashboard of the standalone mesh. `mesh.at` is the time of the data, and `mesh.last` is the latest operation. */
 function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const dark = useStore(isDark);
   const { sector = '' } = useQuery();
