@@ -32,6 +32,7 @@ export const SLOW: readonly string[] = [
   'src/features/run/goals/types/type-validation.test.ts',
   'test/operations/backup/{backup,incremental}.test.ts',
   'test/operations/coding/*.test.ts',
+  'test/operations/run-reader.test.ts',
   'test/operations/ledger/{logs,postmortem,verify-since}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
   'test/features/memory/{aged,configurations,for-user,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',

@@ -93,7 +93,7 @@ export function hasFleetFlag(flags: Parsed): boolean {
 }
 
 /**
- * Decides which kind of mesh a command addresses. Returns the module `members.ts` for a fleet's members, or null for a numbered
+ * Decides which kind of mesh a command addresses. Returns the module `members.ts` for a fleet's members, or null for a standalone
  * mesh. The first rule that applies decides:
  * 1. With `--fleet` or `--store`, it is the fleet.
  * 2. If a standalone mesh runs, it is that mesh, unless `isMember` says that the command's argument can only name a fleet's member.
