@@ -40,7 +40,7 @@ export class RunReader<T> {
   readonly #digest: (run: string, found: Outcome<RunSnapshot>) => T;
   readonly #digests = new Map<string, Cached<T>>();
   readonly #views = new Map<string, Cached<Outcome<RunSnapshot>>>();
-  readonly #pinned = new Set<string>();
+  readonly #pinned = new Map<string, RunSnapshot>();
 
   constructor(repository: string, digest: (run: string, found: Outcome<RunSnapshot>) => T) {
     const places = repositoryPlaces(repository);
@@ -61,11 +61,12 @@ export class RunReader<T> {
 
   /** From now on, answers with this snapshot instead of reading the run's store. */
   pin(run: string, snapshot: RunSnapshot): void {
-    this.#pinned.add(run);
-    this.#views.set(run, { stamp: PINNED, value: { ok: true, value: snapshot } });
+    this.#pinned.set(run, snapshot);
   }
 
   async read(run: string): Promise<Outcome<RunSnapshot>> {
+    const pinned = this.#pinned.get(run);
+    if (pinned !== undefined) return { ok: true, value: pinned };
     const stamp = this.#stamp(run);
     const cached = this.#views.get(run);
     if (stamp !== null && cached?.stamp === stamp) return cached.value;
