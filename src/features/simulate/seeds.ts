@@ -71,13 +71,17 @@ export function simulateSeed(request: FleetRequest, trace = false, plant: FleetP
   return { seed: request.seed, options, result };
 }
 
-/** Searches for a smaller request that still fails as `failed` did. `plant` creates the injected bugs for each run. */
+/**
+ * Searches for a smaller request that still fails as `failed` did. `plant` creates the injected bugs for each run. Pass the
+ * `crypto` of the failed run, since the failure may depend on it.
+ */
 export function shrinkSeed(
   request: FleetRequest,
   failed: SimulationResult,
   plant: () => FleetPlant = () => ({}),
+  crypto?: Crypto,
 ): SimulatedFailure {
-  const shrunk = referenceFleet.shrinkFleet(request, failed, (smaller) => simulateSeed(smaller, false, plant()).result);
+  const shrunk = referenceFleet.shrinkFleet(request, failed, (smaller) => simulateSeed(smaller, false, plant(), crypto).result);
   return {
     command: referenceFleet.reproductionCommand(shrunk.request),
     options: referenceFleet.drawFleet(shrunk.request),

@@ -56,7 +56,7 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
     hashes.update(hash);
     if (violations.length > 0) {
       failures += 1;
-      failed ??= { ...run, shrunk: shrinkSeed({ ...request, seed }, run.result) };
+      failed ??= { ...run, shrunk: shrinkSeed({ ...request, seed }, run.result, () => ({}), crypto) };
     }
     if (seeds === 1 || violations.length > 0)
       if (runs.length < FAILED_SHOWN_MAX)

@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest';
+import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
+import { simCrypto } from '../../../src/runtime/simulation/index.ts';
+
+it('shrinks a failure that depends on the cryptography', () => {
+  const crypto = { ...simCrypto, verify: () => false };
+  const request = { seed: '11', storm: 1000, hosts: 1, agents: 1, only: [], codec: true };
+  const { options, result } = simulateSeed(request, false, {}, crypto);
+  expect(result.violations).not.toEqual([]);
+  const shrunk = shrinkSeed(request, result, () => ({}), crypto);
+  expect(shrunk.options.without.length).toBeGreaterThan(options.without.length);
+});
