@@ -5,6 +5,10 @@
  * Each step inspects the run and the git remote to see what is left to do, so it can be repeated after a failure at any point,
  * also on another node. A plain error, as thrown by `orRetry`, is retried with backoff. A `NonRetryableError`, as thrown by
  * `orFail`, is not.
+ *
+ * A *session* is one stretch of a run, from its start or resumption until it stops. The stored flag `awaitsBudget` tells the next
+ * step to resume a run that has stopped with work left, instead of taking its outcome as the verdict. The *supervisor* is an
+ * optional caller that follows tickets, such as `skein watch`. Costs are in millionths of a dollar, unless named `usd`.
  */
 import { work } from '../../core/contracts/index.ts';
 import { NonRetryableError } from '../../features/flow/index.ts';
@@ -31,6 +35,8 @@ const PROVIDER_WAIT_MS_MAX = 2000;
 
 /** What `workStep` has to reserve. */
 type Due = { readonly usd: number } | { readonly isFree: true };
+/** What the fleet's budgets have granted to a step. */
+type Reservation = Awaited<ReturnType<TaskCall['meter']['reservation']>>;
 
 /**
  * Returns the verdict if no work is due, after pushing the result if the request names a branch. Otherwise returns the amount
@@ -73,7 +79,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const pausedUntil = await provider.admit();
     if (pausedUntil !== null) return pausedUntil;
     const reserved = await call.meter.reservation();
-    const before = totalCost(call.state);
+    const costBefore = totalCost(call.state);
     const { currentRun, pushed } = await followRemote(call);
     const session = await nextSession(call, currentRun, pushed);
     if (session === null || (isFree && session.isMerge !== true)) return null;
@@ -82,45 +88,63 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     if (obstacle !== null)
       return { ...emptyVerdict(totalCost(call.state)), state: 'not-done', message: obstacle, isWithdrawn: true };
     const { costMax, costDayMax = null } = await call.runRequest();
-    const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
-    // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
-    // far.
-    const state = currentRun === null ? withNewRun(call.state, '') : call.state;
-    const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
+    const grantedMax = reserved === null ? costMax : Math.min(costMax, costBefore + Math.round(reserved.usd * 1e6));
+    const limits = sessionLimits(call, currentRun, { costMax, grantedMax, isFree });
     call.signal.throwIfAborted();
     // A free session stops as soon as it needs an agent. Say so beforehand, so that the next step continues it after a crash too.
-    if (isFree) await call.save({ ...call.state, awaitsBudget: true });
-    const runMax = isFree ? (currentRun?.view.run.spent ?? 0) : Math.max(0, taskMax - costOfOtherRuns);
-    const shown = isFree ? { shownCostMax: Math.max(0, costMax - costOfOtherRuns) } : {};
+    if (isFree) await markToResume(call);
     const attachments = isFree ? [] : (call.request.attachments ?? []);
     if (currentRun !== null) markSupervised(call, currentRun.run);
     const ended = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
-      const live = await session.start({ costMax: runMax, costDayMax, ...shown });
+      const live = await session.start({ ...limits, costDayMax });
       return live === null ? null : followSession(call, live, isFree, provider);
     });
     if (ended === null) return null;
     const { view, drainedFor } = ended;
-    const { reason, detail } = view.run;
     // `mergesInto` means that the new run exists only for a merge, and `startRun` has stopped it on purpose.
     if (currentRun === null && call.state.mergesInto !== undefined) return null;
     // A short pause may be over by the time that the session has ended.
     const limit = usageLimitWait(view, Date.now()) ?? drainedFor;
     if (limit !== null) {
-      await call.save({ ...call.state, awaitsBudget: true });
+      await markToResume(call);
       provider.report(view, limit);
       return limit.until;
     }
-    if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${detail}`);
-    if (isFree) return null;
-    // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
-    // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
-    const mayProgress = totalCost(call.state) > before || (reason === 'budget' && reserved?.isWhole === false);
-    const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
-    if (!isOutOfBudget || reserved?.renewsAt == null) return null;
-    await call.save({ ...call.state, awaitsBudget: true });
-    call.progress.report({ is: 'budget', detail: notionalPriceNotes(view.run.spec).join('') });
-    return reserved.renewsAt;
+    if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${view.run.detail}`);
+    return isFree ? null : pauseForBudget(call, view, reserved, costBefore);
   });
+}
+
+/**
+ * Converts the task's cost limits to those of its run, by subtracting what its other runs have cost. `costMax` is the configured
+ * limit, and `grantedMax` the part that is spent or reserved. A free session may spend nothing more, but shows the configured limit.
+ */
+function sessionLimits(
+  { state: stored }: TaskCall,
+  currentRun: CurrentRun | null,
+  { costMax, grantedMax, isFree }: Readonly<{ costMax: number; grantedMax: number; isFree: boolean }>,
+): { readonly costMax: number; readonly shownCostMax?: number } {
+  const state = currentRun === null ? withNewRun(stored, '') : stored; // for a new run, all runs so far are other runs
+  const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
+  if (isFree) return { costMax: currentRun?.view.run.spent ?? 0, shownCostMax: Math.max(0, costMax - costOfOtherRuns) };
+  return { costMax: Math.max(0, grantedMax - costOfOtherRuns) };
+}
+
+/** Pauses a task whose session ran out of budget, and returns when the budget renews. Returns null if waiting would not help. */
+async function pauseForBudget(call: TaskCall, view: RunView, reserved: Reservation, costBefore: number): Promise<number | null> {
+  const { reason } = view.run;
+  // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
+  // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
+  const mayProgress = totalCost(call.state) > costBefore || (reason === 'budget' && reserved?.isWhole === false);
+  const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
+  if (!isOutOfBudget || reserved?.renewsAt == null) return null;
+  await markToResume(call);
+  call.progress.report({ is: 'budget', detail: notionalPriceNotes(view.run.spec).join('') });
+  return reserved.renewsAt;
+}
+
+async function markToResume(call: TaskCall): Promise<void> {
+  await call.save({ ...call.state, awaitsBudget: true });
 }
 
 export function decisionsVerdict({ state }: TaskCall): CodingVerdict {

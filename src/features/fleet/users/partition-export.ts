@@ -37,65 +37,22 @@ export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records'
   readonly signals?: readonly ExportedSignal[];
 };
 
+/**
+ * The order of the passes matters. The journal comes first, because scanning it finds the ids of unindexed messages, which the
+ * later passes need. The current records then replace the journal's older versions of them.
+ */
 export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
-  const writes = new Map<string, RecordWrite>();
-  const sharedValues = new SharedValuesByItem();
-  /** The readable form of each result that refers to earlier steps, by `resultName`. The journal's inputs repeat those results. */
-  const results = new Map<string, unknown>();
-  const keep = (write: RecordWrite): void => {
-    const { table, key, value } = write;
-    if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
-    if (table !== STEP_TABLE) return void writes.set(`${table}/${key}`, write);
-    const [item, index] = parseStepKey(key);
-    const stored = JSON.parse(value) as StepEntry;
-    const step = sharedValues.restoreReadably(item, index, stored);
-    if (step !== stored) results.set(resultName(item, stored), getField(step, 'value'));
-    writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
-  };
-  const inputs: Json[] = [];
-  const signals: ExportedSignal[] = [];
-  const add = async (content: JournalPartContent, time: number | null): Promise<void> => {
-    const relation = data.relationToUser(content);
-    if (relation !== 'own' && relation !== 'signal') return;
-    const copy = findSignal(content);
-    if (copy !== null) {
-      const signal = await loadSignal(store, copy);
-      // Another user's signal to one of their messages is that user's.
-      if (signal.stage !== 'sending' && data.signals.isOfOther(signal)) return;
-      const sender =
-        'element' in content && signal.stage === 'sending'
-          ? JSON.stringify([content.element['key'], content.element['at']])
-          : null;
-      signals.push({
-        origin: findEnvelope(content)?.id ?? sender,
-        time,
-        message: signal.message,
-        name: signal.name,
-        data: signal.data,
-      });
-    }
-    if (relation === 'signal') return;
-    if ('write' in content) keep(content.write);
-    else inputs.push(await inlineBlobs(store, withoutState('input' in content ? content.input.input : content.element)));
-  };
+  const collector = new Collector(store, data);
   for await (const row of data.rows()) {
     let time: number | null = null;
     for (const content of partContents(row, store.cipher)) {
       if ('input' in content) time = content.input.at;
-      await add(content, time); // oxlint-disable-line no-await-in-loop -- one blob at a time
+      await collector.add(content, time); // oxlint-disable-line no-await-in-loop -- one blob at a time
     }
   }
-  for await (const [write] of data.records(MESSAGE_TABLES)) await add({ write, index: 0 }, null);
-  for await (const write of data.keyedRecords()) keep(write);
-  const messages: UserExport['messages'][number][] = [];
-  const records: Record<string, ExportedRecord[]> = {};
-  for (const { table, key, value } of writes.values()) {
-    const stored = JSON.parse(value!) as Json;
-    const whole = await inlineBlobs(store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
-    const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
-    if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
-    else (records[table] ??= []).push({ key, value: whole });
-  }
+  for await (const [write] of data.records(MESSAGE_TABLES)) await collector.add({ write, index: 0 }, null);
+  for await (const write of data.keyedRecords()) collector.addRecord(write);
+  const { messages, records } = await collector.loadRecords();
   const entries: Json[] = [];
   for await (const { header, body, relation } of data.entries()) {
     const { kind, time } = decodeLedgerHeader(header)!;
@@ -105,17 +62,92 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
   return {
     messages,
     records,
-    inputs: inputs.map((input) => {
-      const [action, kind, key, value] = ['do', 'kind', 'key', 'value'].map((field) => getField(input, field));
-      if (action !== 'store' || kind !== 'step' || !isSharedResult(value)) return input;
-      // A result that came too late has no entry in the log.
-      return { ...(input as object), value: results.get(resultName(String(key), input)) ?? getField(value, 'text') } as Json;
-    }),
+    inputs: collector.readableInputs(),
     entries,
-    signals,
+    signals: collector.signals,
     states,
     unreached: (await data.everHadUnindexed()) ? [...unreached, UNINDEXED] : unreached,
   };
+}
+
+/** Accumulates the user's records, actor inputs and signals over the passes of an export. */
+class Collector {
+  readonly signals: ExportedSignal[] = [];
+  readonly #store: ErasableStore;
+  readonly #data: UserData;
+  readonly #inputs: Json[] = [];
+  /** The last value seen of each record, by `<table>/<key>`. */
+  readonly #writes = new Map<string, RecordWrite>();
+  readonly #sharedValues = new SharedValuesByItem();
+  /** The readable form of each result that refers to earlier steps, by `resultName`. The journal's inputs repeat those results. */
+  readonly #results = new Map<string, unknown>();
+
+  constructor(store: ErasableStore, data: UserData) {
+    this.#store = store;
+    this.#data = data;
+  }
+
+  /** Adds the content if it is the user's. It is a record's `write`, an actor's `input`, or one `element` of an input's batch. */
+  async add(content: JournalPartContent, time: number | null): Promise<void> {
+    const relation = this.#data.relationToUser(content);
+    if (relation !== 'own' && relation !== 'signal') return;
+    const copy = findSignal(content);
+    if (copy !== null) {
+      const signal = await loadSignal(this.#store, copy);
+      const isOutgoing = signal.stage === 'sending'; // the copy is stored with the message whose handler sends it
+      // Another user's signal to one of their messages is that user's.
+      if (!isOutgoing && this.#data.signals.isOfOther(signal)) return;
+      const origin = findEnvelope(content)?.id ?? (isOutgoing ? operationName(content) : null);
+      this.signals.push({ origin, time, message: signal.message, name: signal.name, data: signal.data });
+    }
+    if (relation === 'signal') return;
+    if ('write' in content) return this.addRecord(content.write);
+    const input = 'input' in content ? content.input.input : content.element;
+    this.#inputs.push(await inlineBlobs(this.#store, withoutState(input)));
+  }
+
+  addRecord(write: RecordWrite): void {
+    const { table, key, value } = write;
+    if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
+    if (table !== STEP_TABLE) return void this.#writes.set(`${table}/${key}`, write);
+    const [item, index] = parseStepKey(key);
+    const stored = JSON.parse(value) as StepEntry;
+    const step = this.#sharedValues.restoreReadably(item, index, stored);
+    if (step !== stored) this.#results.set(resultName(item, stored), getField(step, 'value'));
+    this.#writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
+  }
+
+  /** Loads the blobs of the collected records, and separates the messages from the rest. */
+  async loadRecords(): Promise<Pick<UserExport, 'messages' | 'records'>> {
+    const messages: UserExport['messages'][number][] = [];
+    const records: Record<string, ExportedRecord[]> = {};
+    for (const { table, key, value } of this.#writes.values()) {
+      const stored = JSON.parse(value!) as Json;
+      const whole = await inlineBlobs(this.#store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
+      const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
+      if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
+      else (records[table] ??= []).push({ key, value: whole });
+    }
+    return { messages, records };
+  }
+
+  /** The inputs, with step results in their readable form. Call it after adding all records, which supply that form. */
+  readableInputs(): Json[] {
+    return this.#inputs.map((input) => {
+      const [action, kind, key, value] = ['do', 'kind', 'key', 'value'].map((field) => getField(input, field));
+      if (action !== 'store' || kind !== 'step' || !isSharedResult(value)) return input;
+      // A result that came too late has no entry in the log.
+      return {
+        ...(input as object),
+        value: this.#results.get(resultName(String(key), input)) ?? getField(value, 'text'),
+      } as Json;
+    });
+  }
+}
+
+/** Identifies a handler's operation by the key of its item and its position in the handler. */
+function operationName(content: JournalPartContent): string | null {
+  return 'element' in content ? JSON.stringify([content.element['key'], content.element['at']]) : null;
 }
 
 function resultName(item: string, step: unknown): string {

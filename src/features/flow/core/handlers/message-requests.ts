@@ -4,6 +4,9 @@
  *
  * - A *child* is an input that a handler has sent with `ctx.start`. Its id and its result belong to the partition of its
  * `parent`, even if another partition handles it.
+ * - When a child ends, the archive stores its result in `RESULT_TABLE` and *holds* it: it does not expire while the parent may
+ * continue. A parent that already waits is answered at once (`childEnded`), and one that asks later from the table (`read`).
+ * Either way, `#answerParent` copies the result to the parent's step log and, unless it is a failure, *releases* it to expire.
  * - In a cluster, a message that is not open here is searched for with `find` transfers, which carry no data. The signal or the
  * cancellation then goes to the partition that has answered with its id.
  */
@@ -69,8 +72,9 @@ export class MessageRequests {
   }
 
   /**
-   * Passes a child's result to its parent. `isRetried` means that no other partition waits for it, so that the parent's partition,
-   * if that is another one, still has the failure from before the retry.
+   * Passes a child's result to its parent. If the parent is in another partition, the result normally returns there as the reply
+   * to the forwarded message. A retried dead letter (`isRetried`) owes no such reply, so its result is sent from here, and replaces
+   * the failure that the parent's partition has stored.
    */
   childEnded({ id, record }: Item, ending: Ending, isRetried: boolean, out: ColdEffects): void {
     const { partition } = this.#work;

@@ -2,6 +2,11 @@
  * The flow actor's part in a fleet's retention: it deletes old outputs, idle states, and the entries of the user index that lead to no data.
  * The fleet finds the candidates outside the actor. Before it deletes one, the actor reads its record again. That read reflects
  * every write so far, so no message can come between the check and the deletion.
+ *
+ * - A *lane* is an ordering key, or the id of a message that has none. A state's *owner* is `<agent>/<lane>`.
+ * - A *view* is what callers can see of a message: its attributes, status and stream.
+ * - A *thread* is a chat's state under one ordering key, with the views of its messages (*turns*). They expire together.
+ * - The *outline* is the stored description of the flow, which the actor rewrites at each start.
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import type { RecordsInput, StoredRecord } from '../../../../core/ports/index.ts';
@@ -22,8 +27,10 @@ const TURN_READ = `${EXPIRE_READ}turn `;
 const VIEWS_PER_READ = 500;
 /** The key in the user index whose value is the time at which its last search ended. */
 export const SWEPT_KEY = 'swept';
-/** The key in the user index whose value is the `marks` of the last request to expire outputs. */
+/** The key in the user index of the *marks*: pairs of a time and the last output's number then, which tell an output's age. */
 export const OUTPUT_MARKS_KEY = 'output-marks';
+/** The value of an entry of the user index at each stage. It is deleted after two searches in a row have found no data for it. */
+const INDEX_VALUE = { used: true, unused: false, deleted: null } as const;
 
 /** Whether a state can expire. Skein's own agents and those with `order: 'all'` have few states, and keep them. */
 export function isExpirable(owner: string): boolean {
@@ -86,7 +93,8 @@ export class Expiry {
   sparesTurn({ item, attributes, isUnthreaded }: ExpiredView, out: ColdEffects): boolean {
     const [agent, id] = item.split('/');
     if (attributes === undefined || isUnthreaded === true || !hasThreads(this.#work.lines.get(agent!)?.agent)) return false;
-    if (!('digest' in attributes)) out.read(TURN_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
+    const isFromChatPage = 'digest' in attributes; // a chat page sets this attribute on each turn, to recognize a repeated one
+    if (!isFromChatPage) out.read(TURN_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
     return true;
   }
 
@@ -102,13 +110,14 @@ export class Expiry {
     this.#requests.delete(key);
     if (index === undefined) return this.#deleteIdle(idleStates, views, records, now, out);
     for (const { key: entry, value } of records)
-      if (index.become !== 'deleted') out.put(USER_TABLE, entry, index.become === 'used');
-      else if (value === false) out.put(USER_TABLE, entry, null);
+      if (index.become !== 'deleted') out.put(USER_TABLE, entry, INDEX_VALUE[index.become]);
+      else if (value === INDEX_VALUE.unused) out.put(USER_TABLE, entry, INDEX_VALUE.deleted);
   }
 
+  /** Deletes the states that are still idle. A request with `threadViews` has exactly one state, that of their thread. */
   #deleteIdle(
     states: NonNullable<ExpiryRequest['idleStates']>,
-    views: readonly string[],
+    threadViews: readonly string[],
     uses: readonly StoredRecord[],
     now: Millis,
     out: ColdEffects,
@@ -128,8 +137,8 @@ export class Expiry {
     const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
     for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
     // After a crash, the next search finds the views of a thread that has no state.
-    for (let from = 0; idle.length > 0 && from < views.length; from += VIEWS_PER_READ)
-      out.read(VIEWS_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: views.slice(from, from + VIEWS_PER_READ) });
+    for (let from = 0; idle.length > 0 && from < threadViews.length; from += VIEWS_PER_READ)
+      out.read(VIEWS_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: threadViews.slice(from, from + VIEWS_PER_READ) });
     // The entry names each state by a hash, because an ordering key may be personal data.
     const owners = idle.map(([owner]) => owner);
     for (const agent of new Set(owners.map((owner) => owner.slice(0, owner.indexOf('/'))))) {

@@ -10,6 +10,8 @@ import { mergeSnapshot, readSnapshot } from '../log/snapshot.ts';
 import { erasedIds } from '../log/tombstones.ts';
 
 const NAME_BYTES_MAX = 4096;
+/** The length of a log's tag, which identifies the log in the ids of its memories. */
+const TAG_CHARS = 16;
 
 interface Row {
   readonly key: string;
@@ -34,7 +36,7 @@ export interface RowsChecked {
 export function checkRows(rows: readonly Row[], learned: readonly string[] | null, primitives: Crypto): RowsChecked {
   const findings: string[] = [];
   const parsed = rows.flatMap((row) => parseRow(row) ?? (findings.push(`the row ${row.key} was changed: it is malformed`), []));
-  const lengths = new Map<string, number>();
+  const logLengths = new Map<string, number>();
   const erased: string[] = [];
   let memories = 0;
   let skipped = 0;
@@ -47,7 +49,8 @@ export function checkRows(rows: readonly Row[], learned: readonly string[] | nul
       else if (segment === null) {
         if (!takeSnapshot(rest, scope)) changed(key, 'was changed: it is not a valid snapshot');
       } else {
-        const taken = scope.take(segment, END_OF_TIME, true);
+        const skipsAdmission = true; // admission and quotas do not apply to stored rows, but signatures are still verified
+        const taken = scope.take(segment, END_OF_TIME, skipsAdmission);
         if (!taken.ok && taken.reason === 'gap' && learned === null) skipped += 1;
         else if (!taken.ok)
           changed(
@@ -61,13 +64,19 @@ export function checkRows(rows: readonly Row[], learned: readonly string[] | nul
     for (const id of erasedIds(scope)) erased.push(id);
     if (learned !== null && scope.held().some(({ reason }) => reason === 'withheld'))
       findings.push(`text was removed from the scope ${name}, and no signed operation erases it`);
-    for (const { tag, length } of scope.logs) lengths.set(tag, length);
+    for (const { tag, length } of scope.logs) logLengths.set(tag, length);
     for (const record of scope.fold.records()) if (scope.read(record) !== null) memories += 1;
   }
   for (const id of learned ?? [])
-    if (!((lengths.get(id.slice(0, 16)) ?? 0) > Number.parseInt(id.slice(17), 36)))
-      findings.push(`the memory ${id} was learned, but its row is missing or was changed`);
+    if (!isInLogs(id, logLengths)) findings.push(`the memory ${id} was learned, but its row is missing or was changed`);
   return { memories, isCompacted: parsed.some(({ segment }) => segment === null), findings, skipped, erased };
+}
+
+/** Whether a memory's log is long enough to contain it. Its id is `<log tag>.<position in the log, in base 36>`. */
+function isInLogs(id: string, logLengths: ReadonlyMap<string, number>): boolean {
+  const tag = id.slice(0, TAG_CHARS);
+  const position = Number.parseInt(id.slice(TAG_CHARS + 1), 36);
+  return position < (logLengths.get(tag) ?? 0);
 }
 
 /** Whether the bytes are an unencrypted row that belongs under its key. */
@@ -90,9 +99,11 @@ function parseRow({ key, bytes }: Row): { key: string; name: string; segment: Se
   return from.failed || (segment === null && kind !== SNAPSHOT) ? null : { key, name, segment, rest };
 }
 
+/** Merges a snapshot into the scope, and returns whether it is valid. */
 function takeSnapshot(bytes: Uint8Array, scope: Scope): boolean {
   const empty = scratchScope(scope.terms.name, scope.options.crypto);
-  const logs = finish(readSnapshot([bytes], empty, true));
+  const requiresChecksum = true;
+  const logs = finish(readSnapshot([bytes], empty, requiresChecksum));
   return logs !== null && finish(mergeSnapshot(logs, empty, scope, END_OF_TIME, () => {})).outcome !== 'forged';
 }
 

@@ -16,6 +16,8 @@ const LINES_BELOW_MAX = 12;
 /** Captures the value in `Status: Done`, also as a heading, a table row, or one of several fields on a line. */
 const STATUS_LINE = /(?:^|[|·•])[^\p{L}\d|]{0,12}(?:(?:story|task|current) )?status[*_]{0,2} ?[:：|](.*)/iu;
 const STATUS_HEADING = /^[^\p{L}\d]{0,12}(?:\d\. )?(?:(?:story|task|current) )?status[*_:\s]*$/iu;
+/** Matches the line below a table's header, such as `|---|---|`. */
+const TABLE_DELIMITER = /^\s*\|[\s:|-]+$/;
 /** Matches what may follow the name of a status: a remark, a date or another field. */
 const REMARK = /[(,;|·•]|\s[-–]\s|—|[.:!]\s|\s(?:on |as of )?\d/;
 
@@ -30,12 +32,8 @@ export function sectionStatus(
     if (code.has(line) || (line - start > LINES_BELOW_MAX && !isSubheading)) continue;
     let value = STATUS_HEADING.test(text) ? valueBelow(lines.slice(line, Math.min(end, line + 10))) : STATUS_LINE.exec(text)?.[1];
     // In the header row of a table, the next cell is another column's name.
-    if (/^\s*\|[\s:|-]+$/.test(lines[line] ?? '') && stateNamed(statusName(value ?? '')) === null) {
-      // A table with a single row describes the task itself.
-      const column =
-        lines[line + 2]?.includes('|') === true ? -1 : text.split('|').findIndex((cell) => STATUS_HEADING.test(cell));
-      value = lines[line + 1]?.split('|')[column]?.slice(0, 300);
-    }
+    const [nextLine = '', ...rows] = lines.slice(line, line + 3); // `line` counts from 1
+    if (TABLE_DELIMITER.test(nextLine) && stateNamed(statusName(value ?? '')) === null) value = valueInTable(text, rows);
     const name = statusName(value ?? '');
     if (name !== '') return { name, line };
   }
@@ -74,12 +72,12 @@ export function applyDocumentStatus(
   // Without labels, the status itself may have been taken for the first task.
   const isStatus = (line: number): boolean =>
     [STATUS_HEADING, STATUS_LINE].some((form) => form.test(outline.lines[line - 1]?.slice(0, 300) ?? ''));
-  const first = placed.find(
-    ({ draft, section }) => !isStatus(draft.line) && !(isStatus(section) && stateNamed(String(draft.fields.title)) !== null),
-  );
+  const isMisreadStatus = ({ draft, section }: Placed): boolean =>
+    isStatus(draft.line) || (isStatus(section) && stateNamed(String(draft.fields.title)) !== null);
+  const firstTask = placed.find((task) => !isMisreadStatus(task));
   const inFrontMatter = /^status:[ \t]*(\S.*)/m.exec(outline.frontMatter)?.[1];
   const status =
-    inFrontMatter === undefined ? documentStatus(outline, first?.draft.line) : { name: statusName(inFrontMatter), line: 1 };
+    inFrontMatter === undefined ? documentStatus(outline, firstTask?.draft.line) : { name: statusName(inFrontMatter), line: 1 };
   if (status === null) return;
   const state = stateNamed(status.name, options.statuses);
   if (isOneStory(outline)) for (const { draft } of open) applyStatus(draft, status, options, diagnostics);
@@ -96,6 +94,13 @@ function isOneStory({ blocks }: Outline): boolean {
   return headings.some(
     ({ level, title }) => level === 2 && /^\P{L}{0,8}(?:acceptance criteria|(?:user )?story)\P{L}*$/iu.test(title),
   );
+}
+
+/** Returns the cell in a table's `Status` column. Only a table with a single row describes the task itself. */
+function valueInTable(header: string, [firstRow, secondRow]: readonly string[]): string | undefined {
+  if (secondRow?.includes('|') === true) return undefined;
+  const column = header.split('|').findIndex((cell) => STATUS_HEADING.test(cell));
+  return column < 0 ? undefined : firstRow?.split('|')[column]?.slice(0, 300);
 }
 
 /** Returns the value below a `Status` heading. In a list of checkboxes, it is the last one that is ticked. */
