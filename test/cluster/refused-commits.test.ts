@@ -15,7 +15,7 @@ async function refuse(cluster, text) {
     IF NEW::text LIKE '%${text}%' THEN RAISE EXCEPTION 'refused by a trigger' USING ERRCODE = 'check_violation'; END IF;
     RETURN NEW; END $$`);
   await database.query('CREATE TRIGGER refuse BEFORE INSERT OR UPDATE ON skein.record FOR EACH ROW EXECUTE FUNCTION refuse()');
-  return () => database.query('DROP FUNCTION refuse CASCADE');
+  return () => database.query('DROP FUNCTION refuse() CASCADE');
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180_000 }, () => {
