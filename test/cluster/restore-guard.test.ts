@@ -412,6 +412,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     // Holding all statements back keeps the connections open, as on an idle node.
     const restored = Promise.withResolvers();
     const refused = Promise.withResolvers();
+    // oxlint-disable-next-line typescript/unbound-method -- the spy calls it with its own `this`
     const { query } = Database.prototype;
     const spy = vi.spyOn(Database.prototype, 'query').mockImplementation(async function (text, values) {
       const isRecordRead = (text.text ?? text).startsWith('SELECT key, version');
@@ -445,7 +446,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     const place = await ownServer();
     const pooled = await startPgBouncer(place.postgres, ['pool_mode = transaction', 'server_login_retry = 0']);
     const open = (definition, options) => place.open(definition, { ...options, store: pooled(place.store) });
-    await expectNoRead(open, place.snapshot);
+    await expectNoRead(open, () => place.snapshot());
   });
 
   it("serves no read of a region's restored database, and refuses its views", async () => {

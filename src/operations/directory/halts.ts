@@ -15,17 +15,17 @@ import type { Directory } from './directory.ts';
 const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
 
 export function directoryHalts(directory: Directory): HaltControl {
-  const { home, runs } = directory;
+  const { home, runs: openRuns } = directory;
   // The repository's runs, acting in the name of `person` if given.
   const runsFor = async (person: string | undefined): Promise<Runs> =>
-    person === undefined ? runs() : (await import('../repo/open.ts')).actingFor(await runs(), person);
+    person === undefined ? openRuns() : (await import('../repo/open.ts')).actingFor(await openRuns(), person);
   return {
     async order(request, person) {
       const report = unwrap(await (await runsFor(person)).halt(request));
       return withEnclosingRuns(await withStoppedAgents(report, home), directory);
     },
     active: async () => unwrap(haltsIn(home).listReadOnly()),
-    list: async () => unwrap(await (await runs()).halts()),
+    list: async () => unwrap(await (await openRuns()).halts()),
     async resume(ids, reason, { key, person }) {
       const runs: Runs = await runsFor(person);
       const reports: ResumeReport[] = [];
@@ -34,8 +34,8 @@ export function directoryHalts(directory: Directory): HaltControl {
       return reports;
     },
     plan: (scope) => planHalt(home, scope),
-    operators: async (key) => unwrap(await (await runs()).operators(key)),
-    setOperators: async (authority, key) => unwrap(await (await runs()).setOperators(authority, key)),
+    operators: async (key) => unwrap(await (await openRuns()).operators(key)),
+    setOperators: async (authority, key) => unwrap(await (await openRuns()).setOperators(authority, key)),
   };
 }
 

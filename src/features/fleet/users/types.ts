@@ -212,7 +212,7 @@ export interface Holder<Task> {
   readonly name: string;
   /** True for a dead node, which rejects every task. */
   readonly isDown?: boolean;
-  ask(task: Task): Promise<unknown>;
+  readonly ask: (task: Task) => Promise<unknown>;
 }
 
 /** Everything that stores a fleet's data. */

@@ -16,7 +16,7 @@ export function useSecret() {
 export async function serveFunction(fleetKey, more = {}) {
   const { calls, handlers } = recorder();
   const options = { name: 'cdn', fleetKey, actions: [Switch], offers: [Vote], answer: () => 'yes', ...handlers, ...more };
-  const server = createServer(async (incoming, outgoing) => {
+  const respond = async (incoming, outgoing) => {
     const init = { method: 'POST', headers: incoming.headers, body: await text(incoming) };
     const { type } = JSON.parse(init.body);
     served.requests.push(init);
@@ -24,7 +24,8 @@ export async function serveFunction(fleetKey, more = {}) {
     const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
     if (response === null) outgoing.destroy();
     else outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
-  }).listen(0, '127.0.0.1');
+  };
+  const server = createServer((incoming, outgoing) => void respond(incoming, outgoing)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${server.address().port}/`;

@@ -11,7 +11,7 @@ const inLaterPongs = (change) => (frame) => (frame.pong && frame.ack > 0 ? { ...
 
 describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
   /** The longest time from a request to T in 20 actions, in which every member must commit. */
-  function timeToTarget({ members = ['other'], claimsMs = undefined, isMeasured = undefined, ...host } = {}) {
+  function timeToTarget({ members = ['other'], claimsMs, isMeasured, ...host } = {}) {
     const world = new World('1', { hasRoot });
     if (hasRoot) world.startRoot();
     const node = world.startNode('a');
