@@ -195,6 +195,7 @@ describe.skipIf(noChromium)('with Chromium, behind a proxy under a path', { time
       if (!/^\/skein(?:\/|$)/.test(incoming.url)) return void (state.strays.push(incoming.url), response.writeHead(204).end());
       const path = strips ? incoming.url.replace(/^\/skein\/?/, '/') : incoming.url;
       const upstream = request(state.target + path, { method: incoming.method, headers: incoming.headers }, (answer) => {
+        if (response.destroyed) return void answer.destroy(); // the browser has left the page
         if (answer.headers['content-type'] === 'text/event-stream') state.streams += 1;
         pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {});
       });
