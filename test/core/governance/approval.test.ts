@@ -64,6 +64,7 @@ describe("a program's own policy", () => {
   const vocabulary = {
     messages: [{ contract: Refund, senders: ['agent:shop/triage'], receivers: ['agent:shop/pay'] }],
     handlers: [{ activity: 'flow.pay', agent: 'agent:shop/pay', inputs: [Refund] }],
+    trust: new Map(),
   };
   const when = (condition: string) =>
     `@approval("why") forbid (principal, action == Action::"shop.intent.refund.v1", resource) when { ${condition} };`;

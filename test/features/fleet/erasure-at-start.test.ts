@@ -21,7 +21,7 @@ test('a starting node repeats an interrupted erasure, but not one that begins wh
     },
   };
   const node = { home, database: { query: async () => [] }, nodes: async () => [], serve() {} };
-  const guard = { waitUntil() {}, copy: { noteMissed() {} } };
+  const guard = { waitUntil() {}, confirmRegion() {}, copy: { noteMissed() {} } };
   const users = startUsers(node, { name: 'shop', agents: [] }, { users: () => [partition] }, guard, {
     memories: [],
     backlogs: [],
