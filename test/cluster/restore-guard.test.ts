@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { chatStore } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { RestoreGuard } from '../../src/features/fleet/cluster/users/restore-guard.ts';
 import { KeyTable } from '../../src/features/fleet/keys/key-table.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { filesWith } from '../features/fleet/erasure.ts';
@@ -463,6 +464,25 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await psql(place, '-c', 'DELETE FROM skein.cluster_progress');
     await open(desk(undefined, { placement }));
     expect([await say(app, 'ann'), await readView(eu)]).toEqual(['', 't']);
+  });
+
+  it("stops a running node when a backup from the middle of a chat's deletion is restored", async () => {
+    const { definition, support, say: chat } = await chatFleet();
+    const place = await ownServer();
+    const crashes = [];
+    const app = await place.open(definition, { onEvent: ({ kind, detail }) => kind === 'crashed' && crashes.push(detail) });
+    await chat(app, 'main', 'Quixobar');
+    let restore;
+    const spy = vi.spyOn(RestoreGuard.prototype, 'append').mockImplementation(async function (notes) {
+      spy.mockRestore();
+      await this.append(notes);
+      restore = await place.snapshot();
+    });
+    await chatStore(app, support).delete('ann', 'main');
+    await restore();
+    await expect.poll(() => crashes.join(), { timeout: 60_000 }).toContain('was restored');
+    await app.close();
+    expect(JSON.stringify(await (await place.open(definition)).exportUser('ann'))).not.toContain('Quixobar');
   });
 
   it('a node that was down removes a deleted chat from its policy log', async () => {

@@ -40,7 +40,7 @@ type ChatState = Readonly<{ owner: string; isShared: boolean; own: readonly stri
 
 /** `earlier` is the note of the deletion that this one repeats. */
 export async function deleteThread(
-  { partitions, nodes }: Holders,
+  { partitions, nodes, isCluster }: Holders,
   asked: ThreadDeletion,
   earlier?: ChatNote,
   waitMs: number = STOP_MS,
@@ -70,10 +70,14 @@ export async function deleteThread(
   const chat = earlier ?? { chat: asked.job, user: asked.user, ids: [...new Set([...ids, ...asked.ids])], states: state, at };
   const subject = { ...toSubject(deletion), state: [...state, ...chat.states] };
   // A node that is down reads the note when it starts.
-  await Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'note-chat', chat })));
+  const noteOnNodes = (): Promise<unknown> =>
+    Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'note-chat', chat })));
+  await noteOnNodes();
   await repeat(async () => (await askAll<boolean>({ do: 'thread', phase: 'states', deletion })).every(Boolean));
   const erased = await askAll<{ readonly blobs: readonly string[] }>({ do: 'erase', subject });
   await askAll({ do: 'thread', phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at, note: noteId(chat) });
+  // This raises the log's version again, because a backup from the middle of the deletion still has the chat.
+  if (isCluster) await noteOnNodes();
 }
 
 /** Repeats the deletions that a crash has interrupted, or that a restore has undone. Returns notes about those that remain. */
