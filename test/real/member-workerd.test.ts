@@ -11,7 +11,7 @@ import { idle, outcomes, SAFE } from '../features/fleet/mesh/meshes.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 
 const Switch = defineContract('switch', Type.Object({ version: Type.Integer() }));
-const Status = defineContract('status', Type.Object({}), { result: Type.String() });
+const Status = defineContract('status', Type.Object({ hangs: Type.Optional(Type.Boolean()) }), { result: Type.String() });
 /** The mesh guide shows its first part. */
 const WORKER = `
 import { env } from 'cloudflare:workers';
@@ -32,6 +32,11 @@ export default {
 let committed = 'nothing';
 const activate = (routes, key) => void (committed = key + ' ' + routes);
 const readStatus = () => navigator.userAgent + ': ' + committed;
+async function spendAndRead({ hangs }, ctx) {
+  ctx.spend({ usd: 1 });
+  await scheduler.wait(hangs ? 600_000 : 1);
+  return readStatus();
+}
 const now = Date.now;
 Date.now = () => now() + 20_000; // a wrong clock, which the node has to allow for
 `;
@@ -47,10 +52,11 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
   'with workerd, a function member commits an action and answers a gather',
   async () => {
     useSecret();
-    const { mesh } = await opened(fleet({ name: 'edge', agents: [idle] }));
+    const app = await opened(fleet({ name: 'edge', agents: [idle], budget: { usd: 10 } }));
+    const { mesh } = app;
     const cwd = newHome();
     await build({
-      stdin: { contents: WORKER, resolveDir: import.meta.dirname },
+      stdin: { contents: WORKER.replace('() => readStatus()', 'spendAndRead'), resolveDir: import.meta.dirname },
       bundle: true,
       format: 'esm',
       conditions: ['skein-source'],
@@ -67,8 +73,11 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
     await mesh.register('cdn', url);
     expect(outcomes(await mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'v2' }))).toEqual({ cdn: 'committed' });
     expect((await mesh.gather(Status, {})).answers).toMatchObject([{ value: 'Cloudflare-Workers: v2 routes-2' }]);
+    const unanswered = mesh.gather(Status, { hangs: true });
+    await expect.poll(async () => (await app.status()).budget, { timeout: 60_000 }).toMatchObject({ used: { usd: 2 } });
     workerd.kill('SIGKILL');
     await once(workerd, 'exit');
+    expect((await unanswered).reached).toBe(false);
     expect(outcomes(await mesh.act(Switch, { version: 3 }, SAFE))).toEqual({ cdn: 'failed' });
   },
   120_000,

@@ -89,7 +89,11 @@ export interface BufferedResponse {
 }
 
 /** Reads the whole response. Does not follow redirects, which would send the data and credentials elsewhere. */
-export async function request(url: URL, init: RequestInit & { readonly signal: AbortSignal }): Promise<BufferedResponse> {
+export async function request(
+  url: URL,
+  init: RequestInit & { readonly signal: AbortSignal },
+  onChunk?: (chunk: Uint8Array, response: Response) => void,
+): Promise<BufferedResponse> {
   try {
     const response = await fetch(url, { ...init, redirect: 'manual' });
     const chunks: Uint8Array[] = [];
@@ -99,6 +103,7 @@ export async function request(url: URL, init: RequestInit & { readonly signal: A
       if (bytes > PAYLOAD_BYTES_MAX)
         throw new NonRetryableError(`${describeUrl(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
       chunks.push(chunk);
+      onChunk?.(chunk, response);
     }
     return { response, body: Buffer.concat(chunks) };
   } catch (error) {

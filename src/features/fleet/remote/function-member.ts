@@ -5,7 +5,14 @@ import { checkOptions, is, type OptionRules } from '../../../core/kernel/options
 import { checkDeclaration, JOIN_RULES } from '../mesh/members/join-options.ts';
 import { aContract } from './connect.ts';
 import { ActContext, describeFailure, type Operation } from './context.ts';
-import { ERROR_HEADER, type FunctionCall, type FunctionReply, REQUEST_PREFIX, SIGNATURE_HEADER } from './function-wire.ts';
+import {
+  ERROR_HEADER,
+  type FunctionCall,
+  type FunctionReply,
+  type FunctionSpend,
+  REQUEST_PREFIX,
+  SIGNATURE_HEADER,
+} from './function-wire.ts';
 import { addSpend } from './pending-spend.ts';
 import type { FunctionMemberOptions, MemberContract } from './types.ts';
 import { acceptAnswer, contractType, declaration, lazyPayload } from './work.ts';
@@ -48,11 +55,35 @@ export function functionMember<
   return async (request) => {
     const call = await authenticate(request, options);
     if (typeof call === 'string') return new Response(call, { status: 401, headers: { [ERROR_HEADER]: call } });
-    const receivedAt = Date.now();
-    const spent = { tokens: 0, usd: 0 };
-    const result = await perform(call, options, request, (report) => addSpend(spent, report));
-    return Response.json({ ...result, ...spent, receivedAt, repliedAt: Date.now() } satisfies FunctionReply);
+    return streamResponse(async (write) => {
+      const receivedAt = Date.now();
+      const result = await perform(call, options, request, (report) => {
+        const spent = { tokens: 0, usd: 0 };
+        addSpend(spent, report);
+        write([spent.tokens, spent.usd]);
+      });
+      write({ ...result, receivedAt, repliedAt: Date.now() });
+    });
   };
+}
+
+/** Resolves at the first line that `produce` writes. The body ends when `produce` does. */
+function streamResponse(produce: (write: (line: FunctionSpend | FunctionReply) => void) => Promise<void>): Promise<Response> {
+  const { readable, writable } = new TextEncoderStream();
+  const writer = writable.getWriter();
+  const response = new Response(readable, {
+    headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-transform' },
+  });
+  return new Promise((resolve, reject) => {
+    // A write fails only if the node has closed the request, or the reply has been sent.
+    produce((line) => {
+      writer.write(`${JSON.stringify(line)}\n`).catch(() => {});
+      resolve(response);
+    })
+      .catch(reject)
+      .then(() => writer.close())
+      .catch(() => {});
+  });
 }
 
 /** Returns the call, or why it is refused. */

@@ -19,12 +19,13 @@ export interface FunctionStep {
 
 export type FunctionCall = FunctionStep | { readonly type: 'describe' };
 
+/** One `ctx.spend`. It is sent at once as a line of the response, so that it counts even if no reply follows. */
+export type FunctionSpend = readonly [tokens: number, usd: number];
+
 export interface FunctionReply {
   /** A client's line, without `run`, `member` or `call`. */
   readonly line: { readonly type: string; readonly [field: string]: unknown };
   readonly prepared?: Json | undefined;
-  readonly tokens: number;
-  readonly usd: number;
   /** Both on the function's clock. */
   readonly receivedAt: number;
   readonly repliedAt: number;

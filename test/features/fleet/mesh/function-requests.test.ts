@@ -54,3 +54,9 @@ test.for([
   await expect(call()).rejects.toThrow(message);
   expect(cdn.types).toEqual(['prepare']);
 });
+
+test.each(['[1,-1]', '[1.5,1]', '[1,1e99]', '[1,1..]', '[1]'])('refuses a response with the spending %s', async (line) => {
+  const { cdn, call } = await start();
+  cdn.intercept = async (handle) => new Response(`${line}\n${await (await handle()).text()}`);
+  await expect(call()).rejects.toThrow('did not answer as a function member does');
+});

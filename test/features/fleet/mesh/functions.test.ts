@@ -106,3 +106,19 @@ test('at most 64 calls are open, and those that are no longer needed still count
   await expect(act()).rejects.toMatchObject({ code: 'over-budget' });
   expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64);
 }, 120_000);
+
+test.each(['prepare', 'commit', 'answer'])(
+  'the spending of %s counts once if its reply is lost',
+  async (step) => {
+    const handler = (...args) => [1, 2].forEach((usd) => args.at(-1).spend({ usd, tokens: 5 }));
+    const { app, mesh, cdn, act } = await start({ [step]: handler }, { budget: { usd: 64 } });
+    cdn.intercept = async (handle) => {
+      const text = await (await handle()).text();
+      return new Response(text.startsWith('[') ? text.slice(0, text.indexOf('{')) : text);
+    };
+    if (step === 'answer') expect((await mesh.gather(Vote, {})).reached).toBe(false);
+    else expect(outcomes(await act({ timeoutMs: 7_000 }))).toEqual({ cdn: step === 'prepare' ? 'failed' : 'unknown' });
+    expect((await app.status()).budget.used).toMatchObject({ usd: 3, tokens: 10 });
+  },
+  120_000,
+);

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 import { onTestFinished, vi } from 'vitest';
 import { functionMember } from '../../../../src/entry/member.ts';
 import { recorder, Switch, Vote } from './meshes.ts';
@@ -23,7 +24,10 @@ export async function serveFunction(fleetKey, more = {}) {
     served.types.push(type);
     const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
     if (response === null) outgoing.destroy();
-    else outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
+    else
+      await pipeline(response.body ?? [], outgoing.writeHead(response.status, Object.fromEntries(response.headers))).catch(
+        () => {},
+      );
   };
   const server = createServer((incoming, outgoing) => void respond(incoming, outgoing)).listen(0, '127.0.0.1');
   await once(server, 'listening');

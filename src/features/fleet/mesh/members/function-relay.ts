@@ -2,7 +2,6 @@
  * Stands in for one function member as a client of the member protocol. It turns the node's lines into requests, and holds what
  * the function cannot: what it has prepared, the decision until shortly before the target time, and its latency and clock offset.
  */
-import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -138,7 +137,7 @@ export class FunctionRelay implements RemotePeer {
   async #ask({ id, contract, payload }: AskLine, call: number): Promise<void> {
     const unneeded = new AbortController();
     const halted = new AbortController();
-    // A request that is merely unneeded runs to its end, because only its reply says what it has cost.
+    // A request that is merely unneeded runs to its end, because only its response says what it has cost.
     this.#cancels.set(call, () => {
       unneeded.abort();
       if (this.#closed.signal.aborted || this.#host.sector.guard.createVeto({ id, type: contract, payload })(this.#name) !== null)
@@ -154,7 +153,7 @@ export class FunctionRelay implements RemotePeer {
     }
   }
 
-  /** Resolves once the cost of the call is durable, or with null if it was `unneeded` before its turn. `stop` interrupts it. */
+  /** Settles once the cost of the call is durable. Resolves with null if it was `unneeded` before its turn. `stop` interrupts it. */
   async #call(step: FunctionStep, unneeded: AbortSignal, stop = this.#closed.signal): Promise<FunctionReply | null> {
     const { sector, caller, slots } = this.#host;
     const timeout = (): Error => new Error(`${this.#url} did not answer within ${REQUEST_MS_MAX} ms`);
@@ -162,17 +161,16 @@ export class FunctionRelay implements RemotePeer {
       if (unneeded.aborted) return null;
       const sentAt = sector.clock();
       const reply = await withTimeLimit(REQUEST_MS_MAX, timeout, stop, (signal) =>
-        caller.call(this.#name, this.#url, step, signal),
+        caller.call(this.#name, this.#url, step, signal, (spend) => sector.spending.reports.add(step.id, spend)),
       );
       this.#measure(sentAt, reply, sector.clock());
       return reply;
     };
-    const reply = await this.#slots.run(() => slots.run(exchange));
-    if (reply === null) return null;
-    const charging = sector.spending.charge({ id: step.id, key: randomUUID(), tokens: reply.tokens, usd: reply.usd });
-    sector.spending.reports.track(step.id, charging);
-    await charging;
-    return reply;
+    try {
+      return await this.#slots.run(() => slots.run(exchange));
+    } finally {
+      await sector.spending.reports.pending(step.id);
+    }
   }
 
   /**
