@@ -18,7 +18,7 @@ function nodeProject(scripts: Record<string, string>, files: Record<string, stri
   });
   execFileSync('sh', [
     '-c',
-    'cp -al "$1" "$2" || cp -a "$1/." "$2"',
+    'cp -al "$1" "$2" 2>/dev/null || cp -a "$1/." "$2"',
     'sh',
     join(RUNNERS, 'node_modules'),
     join(at.directory, 'node_modules'),
