@@ -2,7 +2,8 @@
 import { lines } from './text.ts';
 
 const UNLOADABLE = ': its tests did not compile or load';
-const SCRIPT = /^[^\s>]+\.[cm]?[jt]sx?$/;
+/** A name with spaces must look like a test file, because a test's title may end with the name of any script. */
+const SCRIPT = /^(?:[^\s>]+|tests?\/[^>]+|[^>]+[._-](?:test|spec))\.[cm]?[jt]sx?$/;
 
 /** Returns one finding per such file or package, sorted. */
 export function readLoadFailures(text: string): string[] {
@@ -11,21 +12,29 @@ export function readLoadFailures(text: string): string[] {
   // node:test reports a file that throws as a failing test. A file of top-level assertions fails in the same way, although it did
   // run.
   const isAssertion = /\bERR_ASSERTION\b/.test(text);
+  // pytest with `--tb=no` names the files only in its summary.
+  const hasOnlySummary = /^!+ Interrupted: \d+ errors? during collection/m.test(text) && !text.includes('_ ERROR collecting ');
   for (const line of lines(text)) {
     jestFile = /^FAIL\s+(\S+)/.exec(line)?.[1] ?? jestFile;
-    const file = /^(?:✖ (\S+) \([\d.]+m?s\)|not ok \d+ - (\S+))$/.exec(line)?.slice(1).join('') ?? '';
+    const file = /^(?:✖ (.+) \([\d.]+m?s\)|not ok \d+ - (.+))$/.exec(line)?.slice(1).join('') ?? '';
     const where =
       /^FAIL\s+(\S+) \[(?:build|setup) failed\]$/.exec(line)?.[1] ?? // go
       /^error: could not compile `([^`]+)`/.exec(line)?.[1] ?? // cargo
       /^\[ERROR\] Failed to execute goal \S+:(?:testC|c)ompile .* on project (\S+): Compilation failure/.exec(line)?.[1] ?? // Maven
       /^(?:> )?Task (:\S*compile\w*) FAILED$/.exec(line)?.[1] ?? // Gradle
       /^(?:g?make\[\d+\]: \*\*\* \[|FAILED: (?:\[code=\d+\] )?)\S*CMakeFiles\/([^\s/]+)\.dir\//.exec(line)?.[1] ?? // CMake
-      /^_+ ERROR collecting (\S+) _+$/.exec(line)?.[1] ?? // pytest
-      /^\s*FAIL\s+(?:\S+\s+)?(\S+) \[ \1 \]$/.exec(line)?.[1] ?? // vitest
+      /^_+ ERROR collecting (.+) _+$/.exec(line)?.[1] ?? // pytest
+      (hasOnlySummary ? readPytestError(line) : undefined) ??
+      /^\s*FAIL\s+(?:\S+\s+)?(\S.{0,1000}) \[ \1 \]$/.exec(line)?.[1] ?? // vitest
       (/^\s+● Test suite failed to run$/.test(line) ? jestFile : SCRIPT.test(file) && !isAssertion ? file : '');
     if (where !== '') found.add(`${where}${UNLOADABLE}`);
   }
   return [...found].toSorted();
+}
+
+/** pytest 7 gives no name for a `conftest.py` that fails. */
+function readPytestError(line: string): string | undefined {
+  return line.startsWith('ERROR ') ? line.slice('ERROR '.length).split(' - ')[0] || 'test session' : undefined;
 }
 
 export function isLoadFailure(finding: string): boolean {
