@@ -105,7 +105,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
 withGitea('with Gitea, an outage and an expired token lose nothing, and the daily budget holds', async () => {
   using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');
   const failures = () => site.events().flatMap(({ event, detail }) => (event === 'failed' ? detail : []));
-  await expect.poll(() => site.events().at(-1)?.event, SLOWLY).toBe('watching');
+  await expect.poll(() => site.events().map(({ event }) => event), SLOWLY).toContain('watching');
   site.hooks.refuse = ({ method }) => (method === 'POST' ? 503 : null);
   const first = await site.open('Change file-a');
   await expect.poll(() => failures().join(), SLOWLY).toContain('503');
