@@ -20,6 +20,24 @@ export async function chosenRun(runs: Runs, name: string | null | undefined): Pr
 }
 
 /**
+ * Reads `run` or, if it has no record, the newest earlier run that has one. Null if there is none. This is for directories with a
+ * fleet, which starts and removes runs at any moment. Damaged records remain an error.
+ */
+export async function readRunOrEarlier<T>(
+  runs: Runs,
+  run: string,
+  read: (run: string) => Promise<Outcome<T>>,
+): Promise<Outcome<{ readonly run: string; readonly value: T } | null>> {
+  let result = await read(run);
+  // A store that is created or deleted during the read looks damaged.
+  if (!result.ok && result.problem.kind === 'missing') result = await read(run);
+  if (result.ok) return { ok: true, value: { run, value: result.value } };
+  if (result.problem.kind === 'missing') return result;
+  const earlier = (await runs.list()).find((row) => Number(row.run) < Number(run));
+  return earlier === undefined ? { ok: true, value: null } : readRunOrEarlier(runs, earlier.run, read);
+}
+
+/**
  * The newest run that has the task, or null. The search ends at a run that may have the task that was meant: with null if it has no
  * record yet, and with the cause if its records cannot be read.
  */

@@ -5,7 +5,7 @@ import { hostAttention, type Health } from '../attention.ts';
 import { formatHalt } from '../halt-text.ts';
 import { requireHost } from '../host-names.ts';
 import { formatSamples, type Metrics, sampleLines } from '../metrics.ts';
-import { chosenRun } from '../run-names.ts';
+import { chosenRun, readRunOrEarlier } from '../run-names.ts';
 import type { DirectoryStatus } from '../status.ts';
 import type { Directory } from './directory.ts';
 
@@ -59,10 +59,15 @@ export async function readMetrics(directory: Directory, subject: string | null):
   const all = subject !== null && chosen.ok ? [] : listHosts(home).hosts;
   const run = chosen.ok || all.length === 0 ? unwrap(chosen) : null;
   const hosts = subject === null || run !== null ? all : [requireHost(all, subject, home)];
-  const text = run === null ? '' : unwrap(await runs.metrics(run));
-  if (hosts.length === 0) return { run, text };
+  if (run !== null && hosts.length === 0) return { run, text: unwrap(await runs.metrics(run)) };
+  const read = run === null ? null : unwrap(await readRunOrEarlier(runs, run, (one) => runs.metrics(one)));
+  const text = read?.value ?? '';
   const samples = await Promise.all(hosts.map(hostSamples));
-  return { run, hosts: hosts.map(({ label }) => label), text: formatSamples([...sampleLines(text), ...samples.flat()]) };
+  return {
+    run: read?.run ?? null,
+    hosts: hosts.map(({ label }) => label),
+    text: formatSamples([...sampleLines(text), ...samples.flat()]),
+  };
 }
 
 /** Returns one host's samples. `skein_host_up` is 0 if the host does not answer or has failed. */

@@ -5,6 +5,7 @@
 import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operations/index.ts';
 import type { TaskList } from '../../operations/repo/index.ts';
 import { listTasks } from '../../operations/repo/open.ts';
+import { readRunOrEarlier } from '../../operations/run-names.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { type Activity, ActivityWatch } from './agent-activity.ts';
@@ -19,9 +20,20 @@ export async function statusDocument(status: Status, surface: Surface): Promise<
     const fields = { database, leaseMs, attention, nodes, partitions, unreached, flows: [{ ...flowDocument(flow), ...vitals }] };
     return { schema: 'skein.cluster-status.v1', fleet: flow.name, ...fields, halts: halts.map(withIsoTime), policy };
   }
-  const { runs, run, hosts } = status;
-  if (run !== null) return runStatusDocument(status, unwrap(await readRun(runs, run, surface)), await listTasks(runs));
+  const { runs, hosts } = status;
+  const read = await readShownRun(status, surface);
+  if (read !== null) return runStatusDocument(status, read.value, await listTasks(runs));
   return { schema: 'skein.home-status.v1', halts: hosts!.halts.map(withIsoTime), ...hostFields(hosts!) };
+}
+
+/** Null if the status has only hosts to show. */
+export async function readShownRun(
+  { runs, run, hosts }: DirectoryStatus,
+  surface: Surface,
+): Promise<{ readonly run: string; readonly value: RunStatus } | null> {
+  if (run === null) return null;
+  if (hosts === null) return { run, value: unwrap(await readRun(runs, run, surface)) };
+  return unwrap(await readRunOrEarlier(runs, run, (one) => readRun(runs, one, surface)));
 }
 
 /** `inbox` has the tasks that need a person: those of all runs, or of the named one. */

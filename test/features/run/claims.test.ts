@@ -6,6 +6,9 @@ import { expect, it } from 'vitest';
 import { allocateRun } from '../../../src/shared/workspace/index.ts';
 import { backUp, restore } from '../../../src/operations/backup/index.ts';
 import { direct } from '../../../src/runtime/embedded/index.ts';
+import { agent, defineContract, fleet as defineFleet, Type } from '../../../src/entry/fleet.ts';
+import { runCli } from '../fleet/places.ts';
+import { opened } from '../fleet/running-fleets.ts';
 import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';
 
 const claim = (top: string, run: string, secondsAgo = 0): void => {
@@ -98,4 +101,14 @@ it('prune takes numbers without a run once no start can still be behind them, an
   expect(await fleet.prune({ keep: 20, days: 7, dryRun: true })).toEqual(['2', '1']);
   expect(await fleet.prune({ keep: 20, days: 7, dryRun: false })).toEqual(['2', '1']);
   expect(refs(top).split('\n')).toEqual(['refs/heads/skein/3', 'refs/heads/skein/4', 'refs/skein/base/3', 'refs/skein/base/4']);
+});
+
+it.each(['status', 'metrics'])('skein %s shows a fleet while its newest runs are starting or being removed', async (verb) => {
+  const top = repository(`claims-${verb}`, {});
+  const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
+  await opened(defineFleet({ name: 'watch', agents: [idle] }), { home: join(top, '.skein') });
+  mkdirSync(join(top, '.skein', 'runs', '1'), { recursive: true });
+  claim(top, '2');
+  expect(await runCli([verb], false, { cwd: top })).toMatchObject({ code: 0, out: expect.stringContaining('watch') });
+  expect(await runCli([verb, '2'], false, { cwd: top })).toMatchObject({ code: 1 });
 });
