@@ -24,7 +24,8 @@ export default async function bench(): Promise<Measurement[]> {
     ...[5, 20, 80].map((n) => row(`${n} tasks`, mean(shared.slice(0, n)), 'no shared prefix', mean(unshared.slice(0, n)))),
     row('80 tasks', mean(shared), 'all tokens sent', mean(shared, 'sent')),
     ...(await measureEviction(tasks.slice(0, 5))),
-    await measureTurns(tasks.slice(0, 4)),
+    await measureTurns(tasks.slice(0, 4), 'default slots', []),
+    await measureTurns(tasks.slice(0, 4), 'one swapped slot', ['--parallel', '1', '--slot-prompt-similarity', '0']),
     ...(await measureRetries(4)),
   ];
 }
@@ -35,8 +36,8 @@ function row(name: string, tokens: number, baseline: string, baselineTokens: num
   return { name, unit: '', samples: [Math.round(tokens)], baseline: { name: baseline, samples: [Math.round(baselineTokens)] } };
 }
 
-function countEach(conversations: Conversations): Promise<Tokens[]> {
-  return withLlamaServer([], async (server) => {
+function countEach(conversations: Conversations, flags: readonly string[] = []): Promise<Tokens[]> {
+  return withLlamaServer(flags, async (server) => {
     const counts: Tokens[] = [];
     for (const requests of conversations) counts.push(await server.count(requests));
     return counts;
@@ -66,12 +67,13 @@ async function measureEviction(tasks: Conversations): Promise<Measurement[]> {
 }
 
 /** Agents take turns, so that each request finds the previous agent's slot idle. */
-async function measureTurns(tasks: Conversations): Promise<Measurement> {
+async function measureTurns(tasks: Conversations, setup: string, flags: readonly string[]): Promise<Measurement> {
   const steps = Math.max(...tasks.map(({ length }) => length));
   const turns = Array.from({ length: steps }, (_, step) => tasks.flatMap((requests) => requests[step] ?? [])).flat();
-  const measure = async (requests: readonly ChatRequest[]): Promise<number> => mean(await countEach([requests])) / tasks.length;
+  const measure = async (requests: readonly ChatRequest[]): Promise<number> =>
+    mean(await countEach([requests], flags)) / tasks.length;
   return row(
-    `${tasks.length} tasks that take turns`,
+    `${tasks.length} tasks that take turns, ${setup}`,
     await measure(turns),
     'no shared prefix',
     await measure(turns.map(withoutSharing)),
