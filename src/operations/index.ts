@@ -52,6 +52,7 @@ export {
   chosenRun,
   chosenRunForTask,
   newestRunWithTask,
+  readRunOrEarlier,
   runNumber,
   KIND_NAMES,
   describeFit,

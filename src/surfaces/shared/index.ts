@@ -156,7 +156,7 @@ export {
   runsDocument,
   verificationDocument,
 } from './documents.ts';
-export { flowDocument, runStatusDocument, statusDocument } from './status-document.ts';
+export { flowDocument, readShownRun, runStatusDocument, statusDocument } from './status-document.ts';
 export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
 export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
 export { waitingLines } from './waiting-tasks.ts';
