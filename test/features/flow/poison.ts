@@ -9,10 +9,16 @@ import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 const home = process.argv[2]!;
 const Job = defineContract('test.event.job.v1', Type.String());
 let isPoisoned = false;
+let openSteps = 0;
 const worker = agent('worker', { inputs: [Job], maxAttempts: 2 }, async (job, ctx) => {
+  openSteps += 1;
   await ctx.step('paid', () => appendFileSync(join(home, 'steps'), `${job}\n`));
+  openSteps -= 1;
   isPoisoned ||= job === 'poison';
   await sleep(100);
+  // A step may run again if the process dies before its result is stored.
+  const hasOpenStep = () => openSteps > 0;
+  while (hasOpenStep()) await sleep(1);
   if (isPoisoned) process.kill(process.pid, 'SIGKILL');
 });
 const flow = await openFlow({ name: 'test', home, inputs: [Job], agents: [worker] });
