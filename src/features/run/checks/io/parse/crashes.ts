@@ -3,7 +3,7 @@ import { lines } from './text.ts';
 
 const UNLOADABLE = ': its tests did not compile or load';
 /** A name with spaces must look like a test file, because a test's title may end with the name of any script. */
-const SCRIPT = /^(?:[^\s>]+|tests?\/[^>]+|[^>]+[._-](?:test|spec))\.[cm]?[jt]sx?$/;
+const SCRIPT = /^(?:[^\s>]+|(?:[^>]{0,1000}\/)?test(?:(?:s?\/|-)[^>]{1,1000})?|[^>]+[._-](?:test|spec))\.[cm]?[jt]sx?$/;
 
 /** Returns one finding per such file or package, sorted. */
 export function readLoadFailures(text: string): string[] {
@@ -12,8 +12,9 @@ export function readLoadFailures(text: string): string[] {
   // node:test reports a file that throws as a failing test. A file of top-level assertions fails in the same way, although it did
   // run.
   const isAssertion = /\bERR_ASSERTION\b/.test(text);
+  const collectionErrors = Number(/^!+ Interrupted: (\d{1,5}) errors? during collection/m.exec(text)?.[1] ?? 0);
   // pytest with `--tb=no` names the files only in its summary.
-  const hasOnlySummary = /^!+ Interrupted: \d+ errors? during collection/m.test(text) && !text.includes('_ ERROR collecting ');
+  const hasOnlySummary = collectionErrors > 0 && !text.includes('_ ERROR collecting ');
   for (const line of lines(text)) {
     jestFile = /^FAIL\s+(\S+)/.exec(line)?.[1] ?? jestFile;
     const file = /^(?:✖ (.+) \([\d.]+m?s\)|not ok \d+ - (.+))$/.exec(line)?.slice(1).join('') ?? '';
@@ -29,6 +30,8 @@ export function readLoadFailures(text: string): string[] {
       (/^\s+● Test suite failed to run$/.test(line) ? jestFile : SCRIPT.test(file) && !isAssertion ? file : '');
     if (where !== '') found.add(`${where}${UNLOADABLE}`);
   }
+  // With `-rN` as well, pytest only counts them.
+  if (hasOnlySummary && found.size === 0) for (let n = 1; n <= collectionErrors; n++) found.add(`unnamed file ${n}${UNLOADABLE}`);
   return [...found].toSorted();
 }
 

@@ -11,6 +11,10 @@ it.each([
   [' FAIL  my tests/a.test.ts [ my tests/a.test.ts ]', 'my tests/a.test.ts'],
   [' FAIL  |unit| my tests/a.test.ts [ my tests/a.test.ts ]', 'my tests/a.test.ts'],
   ['✖ my tests/a.test.js (41.2ms)', 'my tests/a.test.js'],
+  [INTERRUPTED, 'unnamed file 1'],
+  ['✖ my app/test-a.js (1ms)', 'my app/test-a.js'],
+  ['✖ my app/test.js (1ms)', 'my app/test.js'],
+  ['✖ my app/test/a.js (1ms)', 'my app/test/a.js'],
   ['not ok 1 - test/my cart.js', 'test/my cart.js'],
 ])('finds the load failure in %j', (output, name) => {
   expect(readLoadFailures(output)).toEqual([`${name}: its tests did not compile or load`]);
