@@ -126,6 +126,17 @@ describe('the verdict', { timeout: 300_000 }, () => {
     const partly = await check(at, "--check no-such-program --check 'test -e a.txt'");
     expect(partly).toMatchObject({ exit: 1, verdict: 'held', needsReview: [{ kind: 'unusable-check' }] });
   });
+
+  it('holds a change while every test of a check fails, even beside a passing check', async () => {
+    const at = project({ ...add('NaN'), ...SUM_TEST });
+    at.write(BREAK);
+    const reason = { kind: 'unusable-check', detail: expect.stringContaining('node --test reports no passing test') };
+    for (const args of ['', '--fail-on rejected', "--check 'node --test' --check 'test -e add.mjs'"])
+      expect(await check(at, args)).toMatchObject({ exit: 1, verdict: 'held', needsReview: [reason] });
+    expect(await check(at, '--allow unusable-check')).toMatchObject({ verdict: 'passed' });
+    at.write(INCOMPLETE);
+    expect(await check(at)).toMatchObject({ verdict: 'passed', verdicts: [{ passed: 1, failed: 1 }] });
+  });
 });
 
 describe('a reproduction', { timeout: 300_000 }, () => {

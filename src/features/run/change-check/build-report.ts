@@ -71,7 +71,7 @@ export function reportChecks(
   const requiredLabel = spec.evidence?.require;
   const completion = completionEvidence(findings, result, allowedKinds({ spec }, task));
   const shortfalls = untested === undefined ? shortfallReasons(requiredLabel, completion) : [];
-  const withShortfalls = { ...result, review: [...(result.review ?? []), ...shortfalls] };
+  const withShortfalls = { ...result, review: [...(result.review ?? []), ...shortfalls, ...noPassReasons(base, result)] };
   // A failing reproduction is never allowed, because it may be failing the repository's own checks.
   const allow = (spec.allow ?? []).filter((kind) => kind !== 'reproduction');
   const reasons = pendingReasons({ spec: { ...spec, allow } }, task, findings, withShortfalls);
@@ -99,12 +99,26 @@ function stillUnusable(base: work.BaselineResult, result: work.CheckResult): rea
 
 /** Whether some check judged the change. Not even `allow: unusable-check` turns the opposite into a pass. */
 function isJudged(base: work.BaselineResult, result: work.CheckResult): boolean {
+  return usableVerdicts(base, result).length > 0;
+}
+
+/**
+ * Returns a reason for review for each check whose tests all fail. No regression can show in it, and its failures may be files
+ * that did not load, which many runners report as tests.
+ */
+function noPassReasons(base: work.BaselineResult, result: work.CheckResult): work.ReviewReason[] {
+  return usableVerdicts(base, result)
+    .filter(({ status, passed, failed }) => status === 'red' && passed === 0 && failed > 0)
+    .map(({ check }) => ({ kind: 'unusable-check', detail: `${check} reports no passing test, so it cannot show a regression` }));
+}
+
+function usableVerdicts(base: work.BaselineResult, result: work.CheckResult): work.VerdictSummary[] {
   const unusable = new Set(result.next?.unusable ?? base.unusable?.map(({ check }) => check));
   // `red` leaves out the optional checks whose failure is ignored.
   const isIgnored = (name: string): boolean =>
     base.verdicts.some(({ check, status }) => check === name && status !== 'green') &&
     base.red?.some(({ check }) => check === name) === false;
-  return result.verdicts.some(
+  return result.verdicts.filter(
     ({ check, status }) => !unusable.has(check) && (status === 'green' || (status === 'red' && !isIgnored(check))),
   );
 }
