@@ -103,13 +103,16 @@ function isJudged(base: work.BaselineResult, result: work.CheckResult): boolean 
 }
 
 /**
- * Returns a reason for review for each check whose tests all fail. No regression can show in it, and its failures may be files
- * that did not load, which many runners report as tests.
+ * Returns a reason for review for each check that reports only failing tests. Its output cannot be told from that of a suite
+ * that crashed or did not load, which many runners report as a failing test.
  */
 function noPassReasons(base: work.BaselineResult, result: work.CheckResult): work.ReviewReason[] {
   return usableVerdicts(base, result)
     .filter(({ status, passed, failed }) => status === 'red' && passed === 0 && failed > 0)
-    .map(({ check }) => ({ kind: 'unusable-check', detail: `${check} reports no passing test, so it cannot show a regression` }));
+    .map(({ check }) => ({
+      kind: 'unusable-check',
+      detail: `${check} reports no passing test. Fix its failures, or make it list the tests that pass (often -v)`,
+    }));
 }
 
 function usableVerdicts(base: work.BaselineResult, result: work.CheckResult): work.VerdictSummary[] {
