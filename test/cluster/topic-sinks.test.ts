@@ -1,4 +1,5 @@
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { userHash } from '../../src/core/protocol/user-key.ts';
 import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
@@ -23,7 +24,11 @@ const shop = (sinks, more = {}) =>
   fleet({ name: 'shop', agents: [write], outputs: [Out], sinks: sinks.map((one) => ({ contract: Out, ...one })), ...more });
 const details = async (running) => (await running.deadLetters()).map(({ detail }) => detail).toSorted();
 const gauge = async (running, name) => Number(new RegExp(`^${name}\\b.* (\\S+)$`, 'm').exec(await running.metrics())?.[1]);
-const caughtUp = (running) => until(async () => (await gauge(running, 'skein_connector_lag')) === 0);
+
+async function caughtUp(running) {
+  await sleep(1_100); // the lag is cached for a second, so a zero may be older than the outputs
+  await until(async () => (await gauge(running, 'skein_connector_lag')) === 0);
+}
 
 function newProject() {
   const project = new TestCluster({});
