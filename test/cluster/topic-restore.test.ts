@@ -255,10 +255,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     const link = await cluster.link();
     await until(async () => everyNodeSupports({ nodes: await link.nodes() }, 'work-ids'));
     await until(() => triedBy('new').size === 40);
-    await topic.publish(orders(40, 41));
-    await until(() => triedBy('new').has(40));
-    const keys = [...new Set(tries().map(([, , key]) => key))];
-    expect(keys).toHaveLength(41);
-    expect(keys.filter((key) => key.startsWith('skein-work/'))).toHaveLength(1);
+    // The node reads the roster at intervals, so the next few orders may still get keys of the earlier form.
+    const withWorkKey = () => [...new Set(tries().flatMap(([, n, key]) => (key.startsWith('skein-work/') ? [Number(n)] : [])))];
+    let placed = 40;
+    do {
+      const order = placed++;
+      await topic.publish(orders(order, placed));
+      await until(() => triedBy('new').has(order));
+    } while (withWorkKey().length === 0);
+    const seen = tries().length;
+    const retried = () => new Set(tries().flatMap(([, n], index) => (index >= seen ? [n] : [])));
+    await until(() => retried().size === placed);
+    expect(new Set(tries().map(([, , key]) => key)).size).toBe(placed);
+    expect(withWorkKey()).toEqual([placed - 1]);
   });
 });
