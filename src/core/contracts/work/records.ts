@@ -208,6 +208,10 @@ export interface AttemptRecord {
     | 'conflict'
     | 'interrupted'
     | 'agent-failed';
+  /** For the outcome `conflict`: the first 50 files in conflict, and the tasks that changed them first. Absent before 0.6.0. */
+  readonly conflict?: { readonly files: readonly string[]; readonly filesTotal: number; readonly with: readonly string[] };
+  /** Set if the agent was given the change of the attempt with this fence, in order to resolve its conflicts. */
+  readonly resolves?: number;
   /** The limit that ended it. */
   readonly over?: Over;
   readonly vet: VetResult | null;
@@ -438,6 +442,8 @@ export interface TaskRecord {
   readonly evidence?: Evidence;
   /** For a landed task, the derived files that were regenerated in its commit. */
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
+  /** For a landed or held task, the first 50 files in which its insertions and those of others were both kept, with no agent. */
+  readonly combined?: readonly string[];
   /** Tests that failed and then passed while its changes were checked. */
   readonly flaky?: readonly string[];
   /** True if the task landed with permission to install its dependencies from the network. */
