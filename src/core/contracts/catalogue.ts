@@ -221,6 +221,8 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'b41eefa20c1747503496dce354fe485f2063e9c8105a17a7b676a6381df403be', // work.intent.resume.v1, minor 1, of 0.3.0
   'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
   '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
+  'c158105caf527cab51c9f625c6891d6971de0c4d0a250dabba25082be62147a4', // work.intent.reply.v1, minor 0, of 0.5.0
+  '82b763166bd9a7f6040c2b4dfe4ae7966e98c21203e44a7fafe761b16016f1eb', // work.intent.resume.v1, minor 2, of 0.5.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

@@ -32,7 +32,10 @@ import { OWN_CODE_PATHS, VERSION } from '../../shared/workspace/sandbox-paths.ts
 import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
-import { mergingBaseline, resolutionTake } from './delivery/merge-activities.ts';
+import { checkingSides } from './delivery/conflicts/check-sides.ts';
+import { markingConflicts } from './delivery/conflicts/marked-workspace.ts';
+import { resolutionTake } from './delivery/conflicts/resolution-take.ts';
+import { mergingBaseline } from './delivery/conflicts/start-merge.ts';
 import { withContent } from './delivery/commit-content.ts';
 import { regenerating } from './delivery/regenerated-compose.ts';
 import { runChecks } from './checks/run-checks.ts';
@@ -61,7 +64,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   const { checks, baseline, check } = runChecks(options);
   // Wraps an activity's `io` so that the programs that it starts run in the sandbox.
   const confine = confiner(options);
-  const workspace = withDraft(preparedWorkspace(options));
+  const workspace = withDraft(markingConflicts(places, preparedWorkspace(options)));
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
   // Reject a memory that an agent proposes if it contains a secret. The check is made here, where the agent runs, because the
@@ -79,7 +82,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     places,
     mask,
   );
-  // `screenedTake` commits and screens the diff. For a task that resolves a merge, `resolutionTake` also inspects the resolution,
+  // `screenedTake` commits and screens the diff. For a task that resolves a conflict, `resolutionTake` also inspects the resolution,
   // for example for leftover conflict markers.
   const take = resolutionTake(places, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
@@ -159,7 +162,10 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
       ),
     'work.compose': (payload, io) => withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) =>
-      findingOmittedTests(groupingLandedChecks(check))(payload, confine(payload.task, payload.repository, io)),
+      findingOmittedTests(checkingSides(checks, groupingLandedChecks(check)))(
+        payload,
+        confine(payload.task, payload.repository, io),
+      ),
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': async (payload, io) => {
       if (payload.endsReproduction) await removeTree(privateStateDirectory(places, payload.run, payload.task));

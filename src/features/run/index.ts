@@ -113,7 +113,7 @@ export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
-export { type Resolver, createConflictResolver } from './delivery/resolve-conflicts.ts';
+export { type Resolver, createConflictResolver, resolveApproved } from './delivery/conflicts/request-resolution.ts';
 export {
   completionEvidence,
   differenceLines,

@@ -419,7 +419,7 @@ export interface Prepared {
 }
 
 /** A decision about a held change. */
-export interface ReviewDecision {
+export interface ReviewDecision extends ResolveOptions {
   /** The id of the held task. */
   readonly task: string;
   /** Whether to approve or reject the change. */
@@ -565,13 +565,13 @@ export interface ResolveOptions {
   readonly resolve?: boolean;
   /** The daily budget for resolving conflicts, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;
-  /** Called with a message when the merge that resolves a conflict starts. */
+  /** Called with a message when the resolution of a conflict starts. */
   readonly onResolve?: (message: string) => void;
 }
 
 /**
- * Options of `Runs.land`, which brings a run's commits onto the user's branch. `resolve` has no effect together with `dryRun` or
- * `plan`.
+ * Options of `Runs.land`, which brings a run's commits onto the user's branch. `resolve` has no effect together with `dryRun`, or
+ * with a `plan` that does not include a resolution.
  */
 export interface LandOptions extends ResolveOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
@@ -580,6 +580,11 @@ export interface LandOptions extends ResolveOptions {
   readonly dryRun?: boolean;
   /** The `plan` that a dry run reported. Landing fails if the branch or the run's commits have changed since. */
   readonly plan?: string;
+  /**
+   * With `dryRun`, a conflict is reported in `LandReport.conflicts` instead of being refused. Passing that report's `plan` then
+   * lets `resolve` take effect. Default: false.
+   */
+  readonly plansResolution?: boolean;
   /** The name of a person. If set, the run's ledger records that this person landed the run. */
   readonly by?: string;
 }
@@ -612,6 +617,10 @@ export interface LandReport {
   readonly verdicts: readonly work.VerdictSummary[];
   /** Set by a dry run. It identifies the branch and the commits, and can be passed as `LandOptions.plan`. */
   readonly plan?: string;
+  /** The files in which the insertions of both sides were kept, if there are any. */
+  readonly combined?: readonly string[];
+  /** Set if `plan` lets an agent resolve conflicts. It describes the first known one, and `to` is then the same as `from`. */
+  readonly conflicts?: readonly string[];
   /** Whether commits were signed, and whether hooks ran or were skipped. */
   readonly notes?: readonly string[];
 }

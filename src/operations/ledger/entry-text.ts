@@ -21,6 +21,10 @@ export function formatEntry(kind: string, body: Body | null): string {
   }
   const flowText = kind === 'decision' ? formatFlowDecision(body) : null;
   if (flowText !== null) return flowText;
+  if (kind === 'decision' && typeof body.pick === 'string')
+    return `${String(body.by)} asked to put ${body.pick.slice(0, 9)} on ${String(body.merge).slice(0, 9)}`;
+  if (kind === 'decision' && Array.isArray(body.conflicting))
+    return `attempt ${String(body.fence)} has a conflict in ${body.conflicting.join(', ')}`;
   if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string')
     return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;
   if (kind === 'decision' && typeof body.merging === 'string')

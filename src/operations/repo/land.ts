@@ -9,9 +9,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
-import { failure as problem, refuse } from '../../platform/problem.ts';
+import { failure as problem, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
+  CheckChoice,
   LandOptions,
   LandReport,
   PublishOptions,
@@ -19,7 +20,7 @@ import type {
   ResolveOptions,
   TaskPullRequest,
 } from '../../features/run/types.ts';
-import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
+import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 // A ledger write is retried, because a host that is starting or closing owns the run's store but does not accept commands.
@@ -48,10 +49,10 @@ export async function land(
   const { landRun } = await import('../../features/run/delivery/land-run.ts');
   const { by = '', dryRun = false } = options;
   const resolve = resolverFor(site, run, options);
-  if (by === '' || dryRun) return landRun(site, stored.value.view, tasks, options, resolve);
+  if (by === '' || dryRun) return landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
   if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null)
     return refuse('refused', `run ${run} was interrupted, so its ledger cannot record a landing`, [], `skein resume ${run}`);
-  const landed = await landRun(site, stored.value.view, tasks, options, resolve);
+  const landed = await landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
   const failure = await recordInLedger(site, by, (person) => ({
@@ -60,6 +61,11 @@ export async function land(
   })).catch(errorMessage);
   if (failure === null) return landed;
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
+}
+
+async function parseChecks(text: string): Promise<CheckChoice[] | null> {
+  const { configuredChecks, parseSkeinText } = await import('../../features/run/config/index.ts');
+  return configuredChecks([], unwrap(await parseSkeinText(text)));
 }
 
 /** Records in the run's ledger that a person has set a task aside, together with its follow-ups. */
@@ -181,7 +187,7 @@ async function withRecordedActions<T>(
 }
 
 function withNotes<T extends PullRequest>(result: T, notes: readonly string[]): T {
-  return { ...result, notes };
+  return { ...result, notes: [...(result.notes ?? []), ...notes] };
 }
 
 /** Returns a function that asks the run to resolve a merge conflict, or undefined unless `options.resolve` is set. */

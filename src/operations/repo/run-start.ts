@@ -17,7 +17,7 @@ import type { Machines } from '../../features/run/agents/remote/remote-workers.t
 import { isFree, type DailyBudgetStore, reserveDailyBudget, spentBy } from '../../features/run/plan/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
-import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
+import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
 import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
@@ -126,7 +126,8 @@ async function allocateAndOpen(
 
 /**
  * Starts a new session of a run that is not live. `changed` overrides its limits, and raising a limit may need an operator's
- * `key`. `message` is a person's reply to a task, or a request for a merge, which the run receives as it resumes.
+ * `key`. `message` is a person's reply to a task, or a request for a merge, which the run receives as it resumes. With `only`,
+ * the session starts no other task than that.
  */
 export async function resumeRun(
   site: Site,
@@ -134,6 +135,7 @@ export async function resumeRun(
   changed: ResumeLimits,
   { listen = null, key = null, machines = [], by = '' }: ResumeOptions = {},
   message?: work.Reply,
+  only: string | undefined = message?.merge?.pick && message.task,
 ): Promise<Outcome<LiveRun>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
@@ -165,6 +167,7 @@ export async function resumeRun(
       limits: sessionLimits,
       standings,
       ...(message === undefined ? {} : { reply: message }),
+      ...(only === undefined ? {} : { only }),
       ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
       ...(policy === null ? {} : { policy }),
       ...(await missingTipTree(site, view.run)),
@@ -183,7 +186,14 @@ export async function resumeRun(
 export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
   const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
   const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
-  return reviewRun({ ...runAccess(site, run), open }, run, decision);
+  const decided = await reviewRun({ ...runAccess(site, run), open }, run, decision);
+  if (!decided.ok || decision.decision !== 'approve' || decision.resolve !== true) return decided;
+
+  const { resolveApproved } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
+  const { catchProblem } = await import('../../features/run/delivery/reply-to-task.ts');
+  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null, costDayMax: decision.costDayMax ?? null };
+  const resume = (): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, { by: decision.by }, undefined, decision.task);
+  return catchProblem(() => resolveApproved({ ...runAccess(site, run), resume }, decided.value, decision));
 }
 
 export async function reply(
@@ -206,7 +216,7 @@ export async function merge(site: Site, run: string, commit: string, options: Me
 }
 
 export async function resolver(site: Site, run: string, options: ResolveOptions): Promise<Resolver> {
-  const { createConflictResolver } = await import('../../features/run/delivery/resolve-conflicts.ts');
+  const { createConflictResolver } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
   return createConflictResolver(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
 }
 

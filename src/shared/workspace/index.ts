@@ -44,8 +44,8 @@ export {
 export { openCheckoutPool, releaseCheckout, usingCheckout, withdrawCheckout } from './repository/checkout-pool.ts';
 export { checkOutTree } from './repository/checkout.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
-export { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
-export { composeActivity, commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
+export { buildCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
+export { commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
 export { compareFingerprints, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
 export {
   GIT_EMAIL,
@@ -62,7 +62,7 @@ export {
   withRepository,
   objectDirectories,
 } from './repository/git.ts';
-export { applyLand, type LandPlan, planLand } from './repository/land-on-user-branch.ts';
+export { applyLand, type LandPlan, planLand, type LandOutline, type LandRefusal } from './repository/land-on-user-branch.ts';
 export { unlandedCommits, derivedCommitMatcher, RunHistory } from './repository/landed.ts';
 export {
   landActivity,
@@ -76,14 +76,14 @@ export {
   parseLanding,
 } from './repository/landing.ts';
 export { checkUserIdentity, commitAsUser, type UserIdentity } from './repository/user-commits.ts';
-export { looseObject } from './repository/loose-object.ts';
+export { looseObject, writeObject } from './repository/loose-object.ts';
 export {
   contains,
   mergeBase,
   mergeCommits,
   objectStoreOptions,
-  startMerge,
   type ObjectOptions,
+  type ConflictedFile,
 } from './repository/merge-commits.ts';
 export { taskSlug, runtimeGitPath, changeRef, runBranchRef, taskDirectory } from './repository/names.ts';
 export {
@@ -102,7 +102,7 @@ export { type ReadTree, readTree, listBlobIds } from './repository/read-tree.ts'
 export { deleteRefs, keepRef } from './repository/refs.ts';
 export { removeRun } from './repository/remove-run.ts';
 export { removeTree, removeInBackground } from './repository/remove-tree.ts';
-export { resolveConflicts } from './repository/resolve-conflicts.ts';
+export { resolveConflicts, findTreeEntry } from './repository/resolve-conflicts.ts';
 export {
   claimedRuns,
   copyTombstones,
@@ -113,7 +113,7 @@ export {
 } from './repository/run-claims.ts';
 export { takeActivity, collectTree, diffTrees, matchesAny, changedFolders } from './repository/take.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
-export { listTreeFiles } from './repository/trees.ts';
+export { listTreeFiles, editTree, type TreeEntry } from './repository/trees.ts';
 export { discardActivity, workspaceActivity, baseIndexPath, readAttemptFence } from './repository/workspace.ts';
 export {
   OWN_CODE_PATHS,

@@ -8,6 +8,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { NoReproduction, Reproduction } from './evidence.ts';
+import type { Carry, Combines, MarkedConflicts } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
@@ -40,8 +41,9 @@ export interface WorkspacePayload {
   readonly follows?: string;
   readonly fence: number;
   readonly base: string;
-  /** The commit of an earlier attempt to apply on top of `base`. It is skipped if it does not apply. */
+  /** The commit of an earlier attempt to apply on top of `base`. Without `carry`, it is skipped if it conflicts. */
   readonly from: string | null;
+  readonly carry?: Carry;
   /** An earlier attempt's reproduction, whose files the workspace starts with. */
   readonly draft?: Reproduction;
   /** True if the attempt corrects a reproduction, and so must not reach the git objects of a change. */
@@ -54,6 +56,7 @@ export interface WorkspacePayload {
 export interface WorkspaceResult {
   readonly path: string;
   readonly applied: boolean;
+  readonly marked?: MarkedConflicts;
   readonly ms: number;
 }
 
@@ -218,7 +221,11 @@ export interface TakePayload {
   /** Globs of the derived files. Edits to derived files outside the task's claims are left out of the change. */
   readonly derived?: readonly string[];
   /** Set if the change resolves the merge of `commit` into `onto`. */
-  readonly merge?: { readonly commit: string; readonly onto: string };
+  readonly merge?: { readonly commit: string; readonly onto: string; readonly attributes?: string; readonly combines?: Combines };
+  /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. */
+  readonly resolves?: Carry & { readonly change: string };
+  /** An earlier change of the task that a person approved. */
+  readonly approved?: string;
   /**
    * Set to collect a reproduction by this agent instead of a change. Only test files are collected, and nothing is written to the
    * repository: the result's `commit` and `tree` are those of `base`.
@@ -253,6 +260,10 @@ export interface TakeResult {
   readonly reproduction?: Reproduction;
   /** Set instead if its author states that there is nothing to reproduce. */
   readonly noReproduction?: NoReproduction;
+  /** Set if every file that was given conflict markers still has them. */
+  readonly isUnresolved?: true;
+  /** If the payload has `approved`, how the added and removed lines differ from those of that change. */
+  readonly unapproved?: readonly string[];
   /** The payload's, so that a ledger shows whose diff this is. Absent in 0.4.0. */
   readonly fence?: number;
 }

@@ -30,15 +30,25 @@ const Reply = Type.Object(
     edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
     /**
      * Set if the reply carries no message, and instead asks to merge `commit` once the task has landed. `replaces` is the commit
-     * of an earlier merge that was abandoned, and that `commit` includes.
+     * of an earlier merge that was abandoned, and that `commit` includes. `MergeRequest` describes the other fields.
      */
-    merge: Type.Optional(Type.Object({ commit: Sha, replaces: Type.Optional(Sha) }, closed)),
+    merge: Type.Optional(
+      Type.Object(
+        {
+          commit: Sha,
+          replaces: Type.Optional(Sha),
+          pick: Type.Optional(Sha),
+          rejection: Type.Optional(Type.String({ maxLength: REPLY_CHARS_MAX })),
+        },
+        closed,
+      ),
+    ),
   },
   closed,
 );
 export type Reply = Static<typeof Reply>;
 /** A person's message to a task of a live run. */
-export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply);
+export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply, { minor: 1 });
 
 const Resume = Type.Object(
   {
@@ -53,6 +63,8 @@ const Resume = Type.Object(
      * Set if the session is started only to handle this reply. Unlike a normal resume, it does not retry the other `open` tasks.
      */
     reply: Type.Optional(Reply),
+    /** Set if the session is started only to resolve a conflict of this task. No other task starts. */
+    only: Type.Optional(Name),
     /** The person for whom a server resumed the run. */
     by: Type.Optional(Name),
   },
@@ -70,7 +82,7 @@ export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('wo
 /** Everything in flight is cancelled; the run can be resumed. */
 export const KillIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.kill.v1', Control);
 /** Starts a new session with a fresh time limit. Interrupted tasks continue. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 2 });
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 3 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The complete list of the run's halted scopes. Agents in these scopes start nothing, and the others continue. */

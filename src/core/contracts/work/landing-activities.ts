@@ -8,7 +8,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { CrossTest, EvidenceRequest, Measurements, Reproduction, ReproductionResult } from './evidence.ts';
-import type { MergeStart } from './merges.ts';
+import type { CheckedSides, Combines, MergeStart } from './merges.ts';
 import type { FileChange } from './attempt-activities.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
@@ -34,7 +34,10 @@ export interface BaselinePayload {
    * Set if the baseline is for a task that merges another commit, instead of for the run. The activity then merges `merge.commit`
    * into the payload's `commit`, and runs the checks on `merge.commit`.
    */
-  readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number };
+  readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number; readonly pick?: string } & Pick<
+    ComposePayload,
+    'attributes' | 'combines'
+  >;
 }
 export interface BaselineResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -79,6 +82,10 @@ export interface ComposePayload {
    * result of git's automatic merge.
    */
   readonly merge?: string;
+  /** The commit whose `.gitattributes` name the merge drivers. */
+  readonly attributes?: string;
+  /** Default: `none`. */
+  readonly combines?: Combines;
   readonly message: string;
   /** Seconds since the epoch, for author and committer. */
   readonly time: number;
@@ -137,13 +144,22 @@ export type ComposeResult =
       readonly regeneration?: Regeneration;
       readonly addedTests?: AddedTests;
       readonly content?: CommitContent;
+      /** The first 50 files in which both sides' insertions were kept. Prose comes last. */
+      readonly combined?: readonly string[];
+      /** The tasks that changed the combined or conflicting files since `base`. Null stands for a commit of no task. */
+      readonly otherTasks?: readonly (string | null)[];
     }
   /**
    * The change could not be applied. If `conflicts` lists no path, nothing remains of the change, for one of two reasons:
    * - `onto` already contains it.
    * - `regenerate` has reverted it. `undone` is then true.
    */
-  | { readonly ok: false; readonly conflicts: readonly string[]; readonly undone?: boolean };
+  | {
+      readonly ok: false;
+      readonly conflicts: readonly string[];
+      readonly undone?: boolean;
+      readonly otherTasks?: readonly (string | null)[];
+    };
 
 /**
  * `work.check` (idempotent) runs the run's checks and those of the batch's tasks on exactly this tree, and compares them with the
@@ -194,6 +210,8 @@ export interface CheckPayload {
   readonly baseOnDemand?: { readonly tree: string; readonly isNeeded: boolean };
   /** The tests and files of a reproduction that the commit contains, and that ran by a command of their own. */
   readonly addedTests?: Pick<ReproductionResult, 'tests' | 'paths'>;
+  /** Set if two changes met in the commit. The tests of each must then be seen to pass. */
+  readonly sides?: CheckedSides;
 }
 export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];

@@ -1,9 +1,81 @@
-/** Types for a task that merges another commit into the run's branch. */
+/** Types for conflicts, and for a task that merges another commit into the run's branch. */
+import type { BlobRef } from '../../ports/index.ts';
+import type { ReviewReason } from './verdicts.ts';
+
+/** The files in which both sides are kept, where both only inserted lines. */
+export type Combines = 'all' | 'prose' | 'none';
+
+/** The commits on the other side of a conflict. `described` has the messages of the newest. */
+export interface OtherChanges {
+  readonly described: readonly string[];
+  readonly total: number;
+}
+
+/** How a task's earlier change is put in the workspace of an agent that can resolve conflicts. */
+export interface Carry {
+  /** The commit whose `.gitattributes` name the merge drivers. */
+  readonly attributes: string;
+  /** A change that could not be applied without an agent. */
+  readonly rejected?: string;
+}
+
+/** The conflicts that `change` has in a workspace. `files` has the first 50. */
+export interface MarkedConflicts {
+  readonly change: string;
+  readonly files: readonly string[];
+  readonly filesTotal: number;
+  readonly others: OtherChanges;
+}
+
+/** A change as it was before it met another. The check's baseline describes that other side. */
+export interface CheckedSides {
+  readonly base: string;
+  readonly change: string;
+  /** The check results of `base`, if they are known. */
+  readonly baseline?: BlobRef;
+  /** The files other than prose in which both sides' insertions were kept. Empty if an agent resolved the conflict. */
+  readonly combined: readonly string[];
+}
+
+/** A task's change that conflicts with the tip. It is kept until a later change of the task is held or has landed. */
+export interface TaskConflict {
+  /** Its position among the conflicted tasks. */
+  readonly order: number;
+  /** The attempt that made the change. */
+  readonly fence: number;
+  readonly change: string;
+  /** The files that the task locks, or null for all. */
+  readonly paths: readonly string[] | null;
+  /**
+   * Absent if the conflict was found when the agent was to continue its work. `said` describes the change, `rejection` is why
+   * keeping both sides failed, and `replies` counts the replies that the change had seen.
+   */
+  readonly finished?: Pick<CheckedSides, 'base' | 'baseline'> & {
+    readonly said: string;
+    readonly rejection: string;
+    readonly replies: number;
+  };
+  readonly approved?: {
+    readonly change: string;
+    readonly approval: { readonly by: string; readonly reasons: readonly ReviewReason[] };
+  };
+  /** What its agent was last given to resolve. */
+  readonly marked?: MarkedConflicts;
+  /** Set once its agent has shown that it cannot resolve conflicts. */
+  readonly restarts?: true;
+}
 
 export interface MergeRequest {
   /** An idempotency key: the run accepts each id only once. */
   readonly id: string;
   readonly commit: string;
+  /**
+   * Set to put only this commit's change on `commit`, like a cherry-pick. The result is checked and becomes the follow-up's
+   * commit, but the run's branch does not move.
+   */
+  readonly pick?: string;
+  /** Why that failed without an agent, if git's conflicts are not the whole reason. */
+  readonly rejection?: string;
 }
 
 /** The result of git's automatic merge. The task's change is only the difference between `base` and the agent's result. */
@@ -17,4 +89,11 @@ export interface MergeStart {
   /** The first 50 conflicting paths. */
   readonly conflicts: readonly string[];
   readonly conflictsTotal: number;
+  /** Default: `none`. */
+  readonly combines?: Combines;
+  /** The first 50 files in which both sides' insertions were kept, and the merge base. */
+  readonly combined?: { readonly files: readonly string[]; readonly fork: string };
+  readonly others?: OtherChanges;
+  /** For a pick, the parent of the picked commit. That commit is then `start`, and `onto` and `base` are the target. */
+  readonly pickedFrom?: string;
 }

@@ -20,7 +20,7 @@ import type {
   Regeneration,
   UnusableCheck,
 } from './landing-activities.ts';
-import type { MergeRequest, MergeStart } from './merges.ts';
+import type { Combines, MergeRequest, MergeStart, TaskConflict } from './merges.ts';
 import type { DecisionRecord, LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -124,6 +124,8 @@ export interface RunRecord {
   readonly moved: number;
   /** The number of sessions: 1 for the first `run`, plus one for each `resume`. */
   readonly sittings: number;
+  /** Set if this session was opened to resolve conflicts. It starts only these tasks and their follow-ups. */
+  readonly only?: readonly string[];
 }
 
 /**
@@ -340,6 +342,11 @@ export interface LandingEntry {
   readonly violations: readonly Violation[];
   readonly failure: string;
   readonly conflicts: readonly string[];
+  /** See `ComposeResult`. */
+  readonly combined?: readonly string[];
+  readonly otherTasks?: readonly (string | null)[];
+  /** Set while a conflicted task has locked one of its files. The queue then passes it by. */
+  readonly isParked?: true;
   /**
    * The hash of the baseline that the entry's check results were compared with. They are invalid once the tip has a different
    * baseline.
@@ -374,6 +381,8 @@ export interface TaskMessage {
 }
 
 export interface TaskMerge extends MergeRequest {
+  /** Default: `all`. It is lowered when a combination fails the checks. */
+  readonly combines?: Combines;
   /**
    * The result of git's automatic merge. It is absent until git has merged, and is cleared if the tip moves in a conflicting way.
    * `baseline` has the check results of the incoming `commit`, with which the merged tree is compared.
@@ -396,6 +405,7 @@ export interface TaskRecord {
   readonly step: number;
   readonly failures: number;
   readonly conflicts: number;
+  readonly conflict?: TaskConflict;
   /** The number of attempts interrupted by a crash, a stop or a refusal. They do not count as failures. */
   readonly interruptions: number;
   /** The number of consecutive infrastructure errors, such as a clone or a check that could not be run. */
@@ -418,7 +428,7 @@ export interface TaskRecord {
   readonly correcting?: string;
   /** Set once the task's candidates have been compared. */
   readonly comparison?: CandidateComparison;
-  /** The landed commit on the run's branch. */
+  /** The landed commit. It is on the run's branch, unless `merge.pick` is set. */
   readonly commit: string | null;
   /** For a landed or held task, the commit that was checked, with its reproduction and derived files. Absent for a merge. */
   readonly content?: CommitContent;

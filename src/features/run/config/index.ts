@@ -5,7 +5,14 @@
 export { checkLimitTargets, parseAmount } from './limits.ts';
 export type { Overrides } from './overrides.ts';
 export { parseSkeinText, skeinFile } from './read.ts';
-export { definedAgents, parseReadingOptions, buildRunRequest, type Settings, resolveSettings } from './request.ts';
+export {
+  definedAgents,
+  parseReadingOptions,
+  buildRunRequest,
+  type Settings,
+  resolveSettings,
+  configuredChecks,
+} from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';
 export { isSwitchedOff, namesAgent } from './evidence.ts';
 export { readReproduceAnswer, saveReproduceAnswer } from './reproduce-answer.ts';

@@ -250,7 +250,7 @@ function sandboxAccess(flags: Overrides, { sandbox = {} }: SkeinFile): Pick<RunR
   return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
 }
 
-function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
+export function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
   const plain = { name: null, directory: '', kind: null, timeoutMs: null };
   if (flags.length > 0) return flags.map((command) => ({ ...plain, command, source: '--check' }));
   if (file.checks === undefined) return null;

@@ -115,7 +115,7 @@ export {
   reviewerLines,
 } from '../verdict/core/evidence-text.ts';
 export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
-export { hasMerge } from '../delivery/core/merges.ts';
+export { hasMerge, isPick, literalClaim } from '../delivery/core/merges.ts';
 export { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';
 export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';
@@ -154,7 +154,7 @@ export { RECHECKED_TRAILER } from '../delivery/core/commit-message.ts';
 export { correctionConcerns, type TestFile } from '../verdict/core/corrections.ts';
 export { namesOfTest, requirementResults, type TestOutcomes } from '../verdict/core/requirements.ts';
 export { allowedKinds } from '../verdict/core/review.ts';
-export { FILES_IN_RECORD } from './actor/bounds.ts';
+export { FILES_IN_RECORD, VIOLATIONS_MAX } from './actor/bounds.ts';
 export {
   reproductionPaths,
   fileListText,
@@ -166,3 +166,7 @@ export {
 export { listedRequirements } from '../verdict/core/evidence-text.ts';
 export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-work.ts';
 export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
+export { renameTestFile } from '../verdict/core/rename-test-file.ts';
+export { isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
+export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
+export { UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';

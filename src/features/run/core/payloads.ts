@@ -9,7 +9,8 @@ import { conversationText, mayAsk } from '../agents/core/conversation.ts';
 import { usableReproduction } from '../agents/core/turns.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
-import { mergeClaims } from '../delivery/core/merges.ts';
+import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
+import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
 import { queuedAttempt, lastAttempt } from './records.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
 import { dependencyResults, earlierField, withoutDecisions } from './results.ts';
@@ -44,7 +45,7 @@ export function workspacePayload(
   task: work.TaskRecord,
   from: string | null,
 ): work.WorkspacePayload {
-  const { fence, base, role, isCorrection } = lastAttempt(task);
+  const { fence, base, role, isCorrection, agent } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
   const drafted = task.attempts.findLast((attempt) => attempt.draft !== undefined && attempt.isCorrection === isCorrection);
   const draft = role === undefined ? undefined : (drafted?.draft ?? usableReproduction(task));
@@ -56,6 +57,7 @@ export function workspacePayload(
     fence,
     base,
     from,
+    ...(from !== null && role === undefined && canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
     ...(draft === undefined ? {} : { draft }),
     ...(isCorrection ? { isCorrection } : {}),
     setup,
@@ -100,7 +102,9 @@ export function agentPayload(
     !attempt.isCandidate &&
     (!hasRivals || earlier.agent === attempt.agent);
   const session = editsLost ? null : task.session;
-  const conversation = conversationText(task);
+  const conversation = [resolutionText(task), conversationText(task)].filter((text) => text !== null).join('\n\n') || null;
+  // The change that conflicted has already corrected what failed before it.
+  const correctedUpTo = (task.conflict?.finished && attempt.resolves) ?? 0;
   const needed = dependencyResults(task.spec, tasks);
   // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
   const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
@@ -116,7 +120,11 @@ export function agentPayload(
     checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ command, directory }) => ({ command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
     ...(task.correcting === undefined
-      ? { failures: task.attempts.filter((each) => each.failure !== '' && isRelevant(each)).map((each) => each.failure) }
+      ? {
+          failures: task.attempts
+            .filter((each) => each.failure !== '' && each.fence > correctedUpTo && isRelevant(each))
+            .map((each) => each.failure),
+        }
       : { failures: [task.correcting], isCorrection: true }),
     session,
     budget: attempt.budget ?? null,
@@ -139,8 +147,8 @@ export function agentPayload(
  * (`addedBy`).
  */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
-  const { fence, base, role, agent, editedBy } = lastAttempt(task);
-  const { merge } = task;
+  const { fence, base, role, agent, editedBy, resolves } = lastAttempt(task);
+  const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   return {
     ...runFields(run),
@@ -155,10 +163,17 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     checks: run.spec.checks,
     guards: guardChecks(earlier).map(({ command }) => command),
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
-    ...(merge?.prepared === undefined
+    ...(conflict && resolves !== undefined && { resolves: { ...carrySettings(run, task), change: conflict.change } }),
+    ...(conflict?.approved && role === undefined && { approved: conflict.approved.change }),
+    ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
+    ...(merge?.prepared === undefined || isPick(task)
       ? {}
       : {
-          merge: { commit: merge.commit, onto: merge.prepared.onto },
+          merge: {
+            commit: merge.commit,
+            onto: merge.prepared.onto,
+            ...(merge.prepared.combines && { attributes: run.spec.base, combines: merge.prepared.combines }),
+          },
           spec: { ...task.spec, claims: mergeClaims(tasks) },
           waivesNothing: true,
         }),
@@ -217,8 +232,11 @@ export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto:
     attempt: queuedAttempt(task, task.landing!),
     merge: task.merge,
   });
-  const merge = task.merge?.prepared === undefined ? {} : { merge: task.merge.commit, base: task.merge.prepared.onto };
-  return { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000), ...merge };
+  const time = Math.floor(now / 1000);
+  const payload = { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time, attributes: run.spec.base };
+  if (task.merge?.prepared === undefined) return { ...payload, combines: 'all' };
+  if (isPick(task)) return { ...payload, onto: task.merge.commit };
+  return { ...payload, combines: 'prose', merge: task.merge.commit, base: task.merge.prepared.onto };
 }
 
 function runFields({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {

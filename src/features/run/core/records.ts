@@ -189,8 +189,27 @@ export function getId({ id }: { readonly id: string }): string {
   return id;
 }
 
-/** Returns the task with the content of the commit that it has in the landing queue, in place of that of an earlier change. */
-export function withQueuedContent({ content: _earlier, ...task }: work.TaskRecord): work.TaskRecord {
+/**
+ * Returns the task with the content of the commit that it has in the landing queue, in place of that of an earlier change. That
+ * commit also ends its conflict. A pick keeps the conflict, because each of its attempts is compared with the picked change.
+ */
+export function withQueuedContent({
+  content: _earlier,
+  combined: _outdated,
+  conflict,
+  ...task
+}: work.TaskRecord): work.TaskRecord {
   const { content } = task.landing!;
-  return content === undefined ? task : { ...task, content };
+  const combined = combinedFiles(task);
+  return {
+    ...task,
+    ...(content && { content }),
+    ...(combined.length > 0 && { combined }),
+    ...(task.merge?.pick && conflict && { conflict }),
+  };
+}
+
+/** The files of a queued change in which both sides' insertions were kept. */
+export function combinedFiles({ landing, merge }: work.TaskRecord): readonly string[] {
+  return [...new Set([...(merge?.prepared?.combined?.files ?? []), ...(landing?.combined ?? [])])];
 }

@@ -9,6 +9,8 @@
  * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
  * it is given up, which is the state `open`.
  *
+ * A change that conflicts with the tip goes back to its agent, which resolves the conflict (delivery/core/conflicts.ts).
+ *
  * The run's evidence settings add attempts beside the first (agents/core/turns.ts), and an assessment to `vetting`.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -20,7 +22,7 @@ import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.t
 import { runEnding } from './ending.ts';
 import { earlyAttempts } from './lanes.ts';
 import { clip } from './record-size.ts';
-import { isActive, isRemeasuring } from './records.ts';
+import { isActive, isBusy, isRemeasuring } from './records.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { DETAIL_MAX } from './actor/bounds.ts';
 import { parseActivityKey, RunState, type Step } from './actor/run-state.ts';
@@ -224,10 +226,25 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     this.#baselines.startIfDue();
     this.#replies.advance();
     if (!isRemeasuring(run)) this.#landing.advance();
+    // A pick ends without an activity, so the requests that waited for it start now.
+    this.#replies.advance();
     this.#scheduler.startReady();
-    this.#probes.startNext();
+    if (this.#state.active.only === undefined) this.#probes.startNext();
+    else this.#stopIfOnlyOthersRemain();
     this.#stopIfResetIsTooLate();
     this.#finishIfOver();
+  }
+
+  /** Ends a session that was opened to resolve conflicts, once those tasks have settled and other work could start. */
+  #stopIfOnlyOthersRemain(): void {
+    const tasks = [...this.#state.tasks.values()];
+    const isUnsettled = (task: work.TaskRecord): boolean =>
+      isBusy(task) || task.landing !== null || (task.state === 'ready' && !this.#scheduler.isHalted(task));
+    if (tasks.some((task) => this.#state.isInSession(task) && isUnsettled(task))) return;
+    const hasOtherWork =
+      tasks.some((task) => !this.#state.isInSession(task) && task.state === 'ready') ||
+      [...this.#state.probes.values()].some(({ state }) => state === 'waiting');
+    if (hasOtherWork) this.#stopping.stop('drained', 'it was resumed only to resolve a conflict', false);
   }
 
   /** Stops the run at once if it could only wait for a usage limit that outlasts the session's time limit. */

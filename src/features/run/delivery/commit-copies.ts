@@ -8,7 +8,7 @@ import { GIT_EMAIL } from '../../../shared/workspace/repository/git.ts';
 import { type LoggedCommit, parseLandingKeys } from '../../../shared/workspace/repository/landing.ts';
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { commitAsUser, type UserIdentity } from '../../../shared/workspace/repository/user-commits.ts';
-import type { LandSite } from './land-run.ts';
+import type { LandSite } from './land-site.ts';
 
 const BRIDGE_MESSAGE = "Join the published commits with the run's originals\n";
 

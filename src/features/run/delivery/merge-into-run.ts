@@ -17,9 +17,16 @@ import { resolvePersonName } from './signed-commands.ts';
 
 /**
  * Sends the merge as a reply to one of the run's tasks, and repeats until the run's committed state has the request. Does nothing
- * if the run's branch already contains the commit. In the result, `resumed` is the run if this call had to resume it.
+ * if the run's branch already contains the commit. In the result, `resumed` is the run if this call had to resume it. With
+ * `picked`, the request is to put that change on the commit instead.
  */
-export function mergeIntoRun(site: ReplySite, run: string, revision: string, options: MergeOptions): Promise<Outcome<Merged>> {
+export function mergeIntoRun(
+  site: ReplySite,
+  run: string,
+  revision: string,
+  options: MergeOptions,
+  picked?: Required<Pick<work.MergeRequest, 'pick' | 'rejection'>>,
+): Promise<Outcome<Merged>> {
   return catchProblem(async () => {
     const { io, repository } = site;
     const commit = await resolveCommit(io, repository, revision);
@@ -33,7 +40,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
       if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
       const objects = await objectStoreOptions(io, repository);
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
-      if (mergeBaseCommit === commit && options.isForced !== true) return { run, resumed };
+      if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) return { run, resumed };
       if (mergeBaseCommit === null)
         throw failure(
           'refused',
@@ -50,8 +57,10 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
           : findTask(view, options.task);
       // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That applies to the replaced merge task,
       // and to a task whose work is already in the run's base (`isDone`).
-      const replaces = task === replaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
-      const merge = { commit, ...(replaces === undefined ? {} : { replaces }) };
+      const isReplaced =
+        task === replaced || (task.state === 'open' && task.merge !== undefined && (picked ?? task.merge.pick) !== undefined);
+      const replaces = isReplaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
+      const merge = { commit, ...picked, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);

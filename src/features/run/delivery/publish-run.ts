@@ -6,14 +6,14 @@ import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
 import { findRunPullRequest } from './deliveries.ts';
-import type { LandSite } from './land-run.ts';
+import type { LandSite } from './land-site.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassword } from './pull-request-service.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
 import { undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
-import type { Resolver } from './resolve-conflicts.ts';
+import type { Resolver } from './conflicts/request-resolution.ts';
 
 export function publishRun(
   site: LandSite,

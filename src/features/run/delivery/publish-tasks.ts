@@ -24,13 +24,16 @@ import { taskSlug } from '../../../shared/workspace/repository/names.ts';
 import { type Blocked, type LandedCommit, Transplant } from '../../../shared/workspace/repository/transplant.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
 import { copyForPush } from './commit-copies.ts';
-import { type LandSite, recheck, regeneratingRebase } from './land-run.ts';
+import { Placement, type PlacementChecks } from './conflicts/placement.ts';
+import { findChangingTasks } from './conflicts/other-changes.ts';
+import type { LandSite } from './land-site.ts';
+import { recheck } from './recheck.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
 import { catchProblem } from './reply-to-task.ts';
-import type { Resolver } from './resolve-conflicts.ts';
+import type { Resolver } from './conflicts/request-resolution.ts';
 import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { TaskPullRequests } from './task-pull-requests.ts';
 
@@ -86,7 +89,7 @@ export function publishTasks(
       throw failure('missing', what, 'push it, or name another one with --base');
     }
     const objects = await objectStoreOptions(site.io, site.repository);
-    const publisher = new TaskPublisher({ site, service, objects, base, resolve }, view);
+    const publisher = new TaskPublisher({ site, service, objects, base, resolve, tasks }, view);
     // A task that fails does not prevent the others from being published.
     for (const task of tasks) await catchProblem(() => publisher.publish(task));
     return publisher.results;
@@ -98,6 +101,8 @@ interface Context {
   readonly service: PullRequestService;
   readonly objects: ObjectOptions;
   readonly base: RemoteBranch;
+  /** The tasks that were asked for. */
+  readonly tasks: readonly string[];
   /** Makes the run merge a commit, with an agent resolving any conflict. Undefined if conflicts should fail instead. */
   readonly resolve: Resolver | undefined;
 }
@@ -136,7 +141,7 @@ class TaskPublisher {
   }
 
   async #publish(task: string): Promise<Stack> {
-    const { site, service, objects, resolve } = this.#context;
+    const { site, service, objects } = this.#context;
     const { run } = this.#view.run.spec;
     const branch = `skein/${run}-${taskSlug(task)}`;
     const pulls = await TaskPullRequests.read(site, service, run, task);
@@ -147,9 +152,10 @@ class TaskPublisher {
     const needs = new Set(
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
-    const requestedMerges = new Set<string>();
+    const requested = new Set<string>();
+    let checks: PlacementChecks = 'code';
     // Each iteration tries to build and publish the branch. After a conflict the loop repeats, either with one more task as a
-    // dependency, or once the run has merged the conflicting commit.
+    // dependency, or once an agent has resolved it.
     for (;;) {
       const dependencyStack = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
@@ -181,7 +187,10 @@ class TaskPublisher {
           'delete or rename it there',
         );
       const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
-      const built = isDone ? null : await this.#build(task, history, { pushed, base }, pending, stack);
+      const placement = new Placement(site, objects, this.#view, checks);
+      const built = isDone
+        ? null
+        : await this.#build(task, history, { pushed, base, placement }, pending, stack).finally(() => service.checkHalts());
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
         const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
         this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
@@ -194,12 +203,16 @@ class TaskPublisher {
           await service.checkHalts(); // report a halt as such if it interrupted the checks
           throw error;
         });
+        if (violations.length > 0 && placement.isTentative && checks !== 'all') {
+          checks = 'all';
+          continue;
+        }
         const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
         if (built.commit !== pushed && details.length > 0)
           throw failure(
             'refused',
             `task ${task} fails the checks on a branch of its own`,
-            `publish the whole run: skein pr ${run}`,
+            this.#adviceForInseparable(task),
             details,
           );
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
@@ -221,29 +234,59 @@ class TaskPublisher {
           published: true,
           url,
           ...(isNew ? {} : { updated: true as const }),
+          ...(placement.notes.length > 0 && { notes: placement.notes }),
         });
         return { ...stack, open: [{ name: branch, commit, url }] };
       }
       if (this.#rewritten.has(task)) throw remote.refusal(newWork);
-      // The build hit a conflict. There are three ways to go on:
-      // - `entangled` names a task whose change cannot be separated from this one. If it landed earlier, it becomes a dependency.
-      // - `merge` names a commit that the run can merge to resolve the conflict. That is requested once per commit.
-      // - Otherwise publishing fails.
-      const entangledTask = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
+      // A task that cannot be separated from an earlier one is stacked on it, but only if that one is to be published too.
+      const entangled = built.entangled === undefined ? '' : this.#originalTaskId(built.entangled);
       const landingIndex = (id: string): number => history.landings.findIndex((one) => one.task === id);
-      if (entangledTask !== undefined && landingIndex(entangledTask) < landingIndex(task) && !needs.has(entangledTask))
-        needs.add(entangledTask);
-      else if (built.merge !== undefined && resolve !== undefined && !requestedMerges.has(built.merge)) {
-        requestedMerges.add(built.merge);
-        const isBase = await contains(site.io, objects, base.commit, built.merge);
-        this.#view = await resolve(built.merge, isBase ? base.name : 'what people pushed', task);
-      } else {
-        const what =
-          built.failure ?? `it conflicts with ${entangledTask === undefined ? 'newer commits' : `task ${entangledTask}`}`;
-        const next = built.merge === undefined ? `publish the whole run: skein pr ${run}` : `skein pr ${run} ${shellWord(task)}`;
-        throw failure('refused', `task ${task} cannot be put on a branch of its own: ${what}`, next, built.conflicts);
-      }
+      const isStackable = this.#context.tasks.includes(entangled) && landingIndex(entangled) < landingIndex(task);
+      if (isStackable && !needs.has(entangled)) needs.add(entangled);
+      else await this.#resolveConflict(task, built, base, requested);
     }
+  }
+
+  /**
+   * Has the task's agent resolve the conflict, once for each commit. A merge into the run lets later rounds build on the result.
+   * But if other tasks have changed the same files there, the agent gets the task's change alone.
+   */
+  async #resolveConflict(task: string, blocked: Blocked, base: RemoteBranch, requested: Set<string>): Promise<void> {
+    const { site, objects, resolve } = this.#context;
+    const { tip, spec } = this.#view.run;
+    const { merge, pick, rejection, conflicts } = blocked;
+    const included = new Set([task, ...this.#needs.get(task)!]);
+    const changing = await findChangingTasks(site.io, objects, { from: spec.base, to: tip, paths: conflicts });
+    const isShared = changing.some((id) => id !== null && !included.has(this.#originalTaskId(id)));
+
+    if (resolve !== undefined && merge !== undefined && !isShared && !requested.has(merge)) {
+      requested.add(merge);
+      const isBase = await contains(site.io, objects, base.commit, merge);
+      this.#view = await resolve(merge, isBase ? base.name : 'what people pushed', task);
+    } else if (resolve !== undefined && pick !== undefined && !requested.has(pick.change)) {
+      requested.add(pick.change);
+      this.#view = await resolve(pick.onto, 'its branch', task, { change: pick.change, rejection });
+    } else {
+      const other = blocked.entangled === undefined ? 'newer commits' : `task ${this.#originalTaskId(blocked.entangled)}`;
+      const what = `task ${task} cannot be put on a branch of its own: ${blocked.failure ?? `it conflicts with ${other}`}`;
+      const canResolve = resolve === undefined && (merge ?? pick) !== undefined;
+      throw failure(
+        'refused',
+        what,
+        canResolve ? `skein pr ${spec.run} ${shellWord(task)}` : this.#adviceForInseparable(task),
+        conflicts,
+      );
+    }
+  }
+
+  /** The whole run is suggested only if no task was left out. */
+  #adviceForInseparable(task: string): string {
+    const { run } = this.#view.run.spec;
+    const isWholeRun = tasksToPublish(this.#view, []).every((id) => this.#context.tasks.includes(id));
+    return isWholeRun
+      ? `publish the whole run: skein pr ${run}`
+      : `have it work without the other tasks: skein reply ${run} ${shellWord(task)} -m TEXT`;
   }
 
   /**
@@ -303,7 +346,7 @@ class TaskPublisher {
   async #build(
     task: string,
     { tip, landings }: RunHistory,
-    { pushed, base }: { readonly pushed: string | null; readonly base: RemoteBranch },
+    { pushed, base, placement }: { readonly pushed: string | null; readonly base: RemoteBranch; readonly placement: Placement },
     pending: readonly LandedCommit[],
     stack: Stack,
   ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
@@ -322,7 +365,7 @@ class TaskPublisher {
       committer: service.identity?.email,
       leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
       heads: [head, ...bases.map(({ commit }) => commit)],
-      rebase: regeneratingRebase(site, this.#view),
+      rebase: placement.rebase,
     });
     // Without new work, a base is merged in only if it conflicts with the branch, or after a squash merge.
     const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));

@@ -9,7 +9,7 @@ import { derivedCommitMatcher, type RunHistory } from '../../../shared/workspace
 import { type LoggedCommit, readLog } from '../../../shared/workspace/repository/landing.ts';
 import { contains, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { deleteRefs, keepRef } from '../../../shared/workspace/repository/refs.ts';
-import type { LandSite } from './land-run.ts';
+import type { LandSite } from './land-site.ts';
 import type { PullRequestService } from './pull-request-service.ts';
 
 const COMMITS_SHOWN = 10;

@@ -10,7 +10,7 @@ import { resolveCommit } from '../../../shared/workspace/repository/open.ts';
 import { checkUserIdentity, type UserIdentity } from '../../../shared/workspace/repository/user-commits.ts';
 import type { PublishOptions, RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
-import type { LandSite } from './land-run.ts';
+import type { LandSite } from './land-site.ts';
 import { ghFlags, type PullRequestTarget, pullRequestTarget } from './pull-request-target.ts';
 import { readPullRequestTemplate } from './pull-request-template.ts';
 

@@ -5,12 +5,13 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { composeActivity } from '../../../shared/workspace/index.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
-import { commitTree, mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
+import { commitTree, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
 import { resolveConflicts } from '../../../shared/workspace/repository/resolve-conflicts.ts';
 import { matchesAny } from '../../../shared/workspace/repository/take.ts';
 import { listTreeFiles } from '../../../shared/workspace/repository/trees.ts';
+import type { AppliedChange } from './conflicts/apply-change.ts';
+import { composeActivity } from './conflicts/compose-change.ts';
 import { generate, type Generated, type GeneratorDependencies } from './generator.ts';
 import { screenOutput } from '../verdict/screened-output.ts';
 
@@ -23,10 +24,8 @@ const FILES_LISTED = 20;
 const CAUSE_MAX = 450;
 
 export function regenerating(deps: Dependencies, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
-  const composeWithoutRegeneration = composeActivity(deps);
   return {
-    compose: (payload, io) =>
-      payload.regenerate === undefined ? composeWithoutRegeneration(payload, io) : compose(deps, payload, payload.regenerate, io),
+    compose: composeActivity(deps.places, (payload, applied, io) => compose(deps, payload, payload.regenerate!, applied, io)),
     // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
     baseline: async (payload, io) => {
       const measured = await baseline(payload, io);
@@ -44,7 +43,7 @@ export function regenerating(deps: Dependencies, baseline: Baseline): { readonly
 }
 
 /**
- * Applies the change, runs the command on the result and commits its output. Conflicts are tolerated if they are all in derived
+ * Runs the command on the applied change and commits its output. Conflicts are tolerated if they are all in derived
  * files and the command overwrites them.
  *
  * If the command fails, the change is committed without its output. `byChange` is then true if the change is to blame, because
@@ -54,21 +53,22 @@ async function compose(
   deps: Dependencies,
   payload: work.ComposePayload,
   settings: Settings,
+  merged: AppliedChange,
   io: ActivityIo,
 ): Promise<work.ComposeResult> {
   const gitOptions = await runtimeGit(io, deps.places, payload);
   const regenerate = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
   const onto = (await readCommit(io, payload.onto, gitOptions)).tree;
-  const merged = await mergeTrees(io, gitOptions, payload);
-  const conflicts = merged.ok ? [] : merged.conflicts;
+  const { conflicts } = merged;
+  const isClean = conflicts.length === 0;
   const resolved = (side: 'ours' | 'theirs'): Promise<string | null> =>
     resolveConflicts(io, gitOptions, { ...payload, tree: merged.tree, conflicts }, side);
   if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
-  const tree = merged.ok ? merged.tree : await resolved('ours');
-  if (tree === null || (merged.ok && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
+  const tree = isClean ? merged.tree : await resolved('ours');
+  if (tree === null || (isClean && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
 
   const generated = await regenerate(tree);
-  if (!merged.ok && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate)))
+  if (!isClean && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate)))
     return { ok: false, conflicts };
   if (!generated.ok) {
     const failed = {

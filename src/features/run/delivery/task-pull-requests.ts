@@ -6,7 +6,7 @@ import { gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { taskSlug } from '../../../shared/workspace/repository/names.ts';
 import { deleteRefs, keepRef } from '../../../shared/workspace/repository/refs.ts';
-import type { LandSite } from './land-run.ts';
+import type { LandSite } from './land-site.ts';
 import type { PullRequestService } from './pull-request-service.ts';
 
 export class TaskPullRequests {

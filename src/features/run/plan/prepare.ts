@@ -18,7 +18,8 @@ import {
   resolveAgent,
 } from '../../../shared/agents/index.ts';
 import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../../../shared/workspace/index.ts';
-import { type ChecksConfig, detectForRun } from '../checks/io/index.ts';
+import { checksConfig } from '../checks/checks-config.ts';
+import { detectForRun } from '../checks/io/index.ts';
 import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
@@ -39,7 +40,7 @@ import { readRemainingTasks } from './remaining-tasks.ts';
 import { buildAgentCard, definitionHash } from '../history/reputation/card.ts';
 import { loadPlanningHistory } from '../history/run-memory.ts';
 import { resolveRunDirectories, checkTaskDirectories } from '../tasks/task-directories.ts';
-import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from '../types.ts';
+import type { AgentChoice, PlannedCommand, PlanView, Prepared, RunRequest } from '../types.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
 /**
@@ -407,23 +408,6 @@ async function missingProgramProblem(
       return agentError(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
   }
   return null;
-}
-
-function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
-  if (choices === null) return {};
-  return {
-    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, sarif, sarifLevel, source }) => ({
-      ...(sarif === undefined ? {} : { sarif }),
-      ...(sarifLevel === undefined ? {} : { sarifLevel }),
-      ...(junit === undefined ? {} : { junit }),
-      run: command,
-      source,
-      directory,
-      ...(name === null ? {} : { name }),
-      ...(kind === null ? {} : { kind }),
-      ...(timeoutMs === null ? {} : { timeout: timeoutMs }),
-    })),
-  };
 }
 
 /**

@@ -3,11 +3,13 @@
  * that need them starts from their commits.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { readCaller } from '../caller.ts';
+import { applyChange } from '../delivery/conflicts/apply-change.ts';
 import { dismissedTasks, originalId } from '../delivery/dismissals.ts';
 import type { RunBranch } from '../history/earlier-work/run-branches.ts';
 import { viewFromRecords } from '../projection.ts';
@@ -17,7 +19,7 @@ import { type GitIo, gitOk } from '../../../shared/workspace/repository/git.ts';
 import { parseLanding } from '../../../shared/workspace/repository/landing.ts';
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { runBranchRef } from '../../../shared/workspace/repository/names.ts';
-import { Transplant } from '../../../shared/workspace/repository/transplant.ts';
+import { type Rebase, Transplant } from '../../../shared/workspace/repository/transplant.ts';
 
 /** The settings that a result depends on. */
 export type Setup = Pick<work.RunSpec, 'agents' | 'evidence'>;
@@ -77,7 +79,15 @@ export class ReadyWork {
       const { view } = (await this.#read(branch.run))!;
       const originals = new Map(view.tasks.map((task) => [task.spec.id, originalId(task)]));
       const listIds = new Map([...branch.tasks].map(([id, commit]) => [parseLanding(commit)[0]?.task, id]));
-      const transplant = new Transplant(this.#io, options, { tip: branch.commit, upstream: head, leftOut: [] });
+      const rebase: Rebase = async (sides) => {
+        const { tree, conflicts } = await applyChange(this.#io, options, {
+          ...sides,
+          attributes: view.run.spec.base,
+          combines: 'prose',
+        });
+        return conflicts.length === 0 ? { ok: true, tree } : { ok: false, conflicts };
+      };
+      const transplant = new Transplant(this.#io, options, { tip: branch.commit, upstream: head, leftOut: [], rebase });
       for (const commit of branch.commits) {
         const task = parseLanding(commit)[0]?.task ?? '';
         const id = listIds.get(originals.get(task) ?? '');
@@ -85,7 +95,7 @@ export class ReadyWork {
         const picked = await transplant.pick(commit.commit, onto);
         if (!picked.ok) {
           const what = `other tasks need ${id}, which is ready on ${branch.name} but conflicts with the starting commit`;
-          return refuse('refused', what, picked.conflicts, `skein land ${branch.run}, or run every task again with --rerun`);
+          return refuse('refused', what, picked.conflicts, `skein land ${shellWord(task)}, or run every task again with --rerun`);
         }
         if (picked.commit !== onto) tasks.set(id, [...(tasks.get(id) ?? []), task]);
         onto = picked.commit;

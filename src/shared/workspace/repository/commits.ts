@@ -57,6 +57,11 @@ export function buildCommit(parts: CommitParts): CommitText {
   };
 }
 
+/** Wraps a tree in a commit, for git operations that need one. The same arguments always give the same id. */
+export function writeTemporaryCommit(objects: string, tree: string, parent: string | null = null): Promise<string> {
+  return writeCommit(objects, buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
+}
+
 /** Computes the commit's id without writing it. */
 export function commitId(commit: CommitText): string {
   return encode(commit).object.sha;

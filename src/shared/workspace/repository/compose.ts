@@ -4,9 +4,8 @@
  * crash is harmless.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import type { ActivityFunction } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
-import { buildCommit, readCommit, trailers, writeCommit } from './commits.ts';
+import { buildCommit, readCommit, trailers, writeCommit, writeTemporaryCommit } from './commits.ts';
 import { type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
 import { mergeCommits, type Merged } from './merge-commits.ts';
 import { composedRef, runtimeGitPath } from './names.ts';
@@ -30,18 +29,12 @@ export async function mergeTrees(
   if (disjoint !== null) return { ok: true, tree: disjoint };
   // Git would derive the merge base from the real history, which may not give `base`, and git before 2.40 has no option to set
   // it. So merge placeholder commits that have the same trees and the right ancestry.
-  const standIn = (tree: string, parent: string | null): Promise<string> =>
-    writeCommit(options.objects, buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
-  const root = await standIn(from.tree, null);
-  const [left, right] = await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
+  const root = await writeTemporaryCommit(options.objects, from.tree);
+  const [left, right] = await Promise.all([
+    writeTemporaryCommit(options.objects, ours.tree, root),
+    writeTemporaryCommit(options.objects, theirs.tree, root),
+  ]);
   return mergeCommits(io, options, left, right);
-}
-
-export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {
-  return async (payload, io) => {
-    const merged = await mergeTrees(io, await runtimeGit(io, options.places, payload), payload);
-    return merged.ok ? commitTree(io, options.places, payload, merged.tree) : { ok: false, conflicts: merged.conflicts };
-  };
 }
 
 /**

@@ -10,17 +10,25 @@ import { derivedCommitMatcher, RunHistory } from './landed.ts';
 import { mergeBase } from './merge-commits.ts';
 import { runBranchRef } from './names.ts';
 import { inspectMove, overlapping } from './obstacles.ts';
-import { type Blocked, type Rebase, Transplant } from './transplant.ts';
+import { type Blocked, type LandedCommit, type Rebase, Transplant } from './transplant.ts';
 
-export interface LandPlan {
+/** What is to land where, which is known even if it conflicts. */
+export interface LandOutline {
+  readonly branch: string;
+  /** The branch's current commit. */
+  readonly from: string;
+  /** The selected tasks, and the other ready tasks that the branch lacks. */
+  readonly tasks: readonly string[];
+  readonly leftOut: readonly string[];
+  readonly commits: readonly { readonly task: string; readonly was: string }[];
+}
+export interface LandPlan extends LandOutline {
   readonly ok: true;
   /**
    * `fastForward` lands the run's own commits as they were checked. `rebase` commits the same changes again on the current HEAD.
    */
   readonly kind: 'nothing' | 'fastForward' | 'rebase';
-  readonly branch: string;
-  /** The branch's current commit. Landing moves the branch to the commit `to`, whose tree is `tree`. */
-  readonly from: string;
+  /** Landing moves the branch to the commit `to`, whose tree is `tree`. */
   readonly to: string;
   readonly tree: string;
   /** The commits to land. `was` is the id on the run's branch, and `commit` is the id on the user's branch. */
@@ -34,14 +42,14 @@ export interface LandRefusal {
   readonly ok: false;
   readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing' | 'regeneration';
   readonly message: string;
-  /** What the user can do about the refusal. */
+  /** What the user can do about the refusal. Empty if git alone would bring in tasks that are left out. */
   readonly todo: string;
   /** The dirty or conflicting paths, or the output lines of a hook or the signing program. */
   readonly paths: readonly string[];
   /** For a conflict, the tasks that conflict and the other tasks that would have landed. */
   readonly tasks?: { readonly conflicting: readonly string[]; readonly others: readonly string[] };
-  /** Set for a conflict that an agent can resolve: the commit that must first be merged into the run's branch. */
-  readonly merge?: string | undefined;
+  /** For a conflict, the landing that it prevents, and what an agent has to resolve first. */
+  readonly conflict?: LandOutline & Pick<Blocked, 'pick' | 'rejection'>;
 }
 
 const PATHS_MAX = 20;
@@ -73,7 +81,7 @@ async function readWorkingTreeState(io: GitIo, top: string): Promise<WorkingTree
 /**
  * Plans landing the run, or only the given `tasks`, on the checked-out branch. It goes through the tasks' commits (`landings`),
  * oldest first, while `onto` tracks the tip that the branch would have so far:
- * - A commit that the branch already has is skipped.
+ * - A commit that the branch already has is skipped. `findSquashed` names the tasks that it has without their trailers.
  * - A commit whose parent is `onto` is used as it is.
  * - Any other commit is cherry-picked by `Transplant`, with `rebase` if given, or with a plain three-way merge.
  */
@@ -83,6 +91,7 @@ export async function planLand(
   run: string,
   tasks?: readonly string[],
   rebase?: Rebase,
+  findSquashed?: (head: string) => Promise<readonly string[]>,
 ): Promise<LandPlan | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const history = await RunHistory.read(io, top, run);
@@ -107,7 +116,9 @@ export async function planLand(
     );
   // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
   const branchCommits = await history.since(head);
-  const isOnBranch = derivedCommitMatcher(branchCommits);
+  const isDerived = derivedCommitMatcher(branchCommits);
+  const squashed = new Set(branchCommits.length === 0 ? [] : await findSquashed?.(head));
+  const isOnBranch = (landing: LandedCommit): boolean => isDerived(landing) || squashed.has(landing.task);
   const ids = new Set([...landings, ...branchCommits].map(({ commit }) => commit));
   let foreign = base === null ? 0 : history.commits.filter(({ commit }) => !ids.has(commit)).length;
   const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
@@ -119,15 +130,22 @@ export async function planLand(
   // The user's HEAD, or null if it shares no history with the run.
   const upstream = (await mergeBase(io, gitOptions, tip, head)) === null ? null : head;
   const transplant = new Transplant(io, gitOptions, { tip, upstream, leftOut, rebase });
-  for (const landing of landings) {
-    if (!isSelected(landing.task) || isOnBranch(landing)) continue;
+  const pending = landings.filter((landing) => isSelected(landing.task) && !isOnBranch(landing));
+  const outline = {
+    branch,
+    from: head,
+    tasks: tasks ?? landings.map(({ task }) => task),
+    leftOut: leftOut.map(({ task }) => task),
+  };
+  const mergeAdvice = async (): Promise<string> => (leftOut.length === 0 ? manualMergeAdvice(io, top, head, runBranchName) : '');
+  for (const landing of pending) {
     const [parent, merged] = (await readCommit(io, landing.commit, gitOptions)).parents;
     const picked = parent === onto ? { ok: true as const, commit: landing.commit } : await transplant.pick(landing.commit, onto);
     if (!picked.ok) {
       // `failure` means that derived files, which a command generates from other files, could not be regenerated.
       if (picked.failure !== undefined && conflicts.size === 0) {
         const message = `the derived files of ${landing.task} cannot be regenerated on ${branch}: ${picked.failure}`;
-        return refuse('regeneration', message, `repair the command, or ${await manualMergeAdvice(io, top, head, runBranchName)}`);
+        return refuse('regeneration', message, ['repair the command', await mergeAdvice()].filter(Boolean).join(', or '));
       }
       conflicts.set(landing.task, picked);
       continue;
@@ -142,18 +160,26 @@ export async function planLand(
   }
   const [conflict] = conflicts;
   if (conflict !== undefined) {
-    const [task, { conflicts: paths, merge }] = conflict;
-    const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`;
+    const [task, { conflicts: paths, pick, rejection }] = conflict;
+    const without =
+      leftOut.length === 0 ? '' : `, when ${formatPaths(outline.leftOut)} ${leftOut.length === 1 ? 'is' : 'are'} left out`;
+    const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}${without}`;
     const others = [...new Set(commits.map((landing) => landing.task))].filter((other) => !conflicts.has(other));
-    const refusal = refuse('conflict', message, await manualMergeAdvice(io, top, head, runBranchName), paths);
-    return { ...refusal, merge, tasks: { conflicting: [...conflicts.keys()], others } };
+    const refusal = refuse('conflict', message, await mergeAdvice(), paths);
+    const prevented = {
+      ...outline,
+      commits: pending.map((landing) => ({ task: landing.task, was: landing.commit })),
+      pick,
+      rejection,
+    };
+    return { ...refusal, conflict: prevented, tasks: { conflicting: [...conflicts.keys()], others } };
   }
   const overwriteRefusal = commits.length === 0 ? null : await checkUncommittedWork(io, top, { from: head, to: onto }, changed);
   if (overwriteRefusal !== null) return overwriteRefusal;
   const { tree } = await readCommit(io, onto, gitOptions);
   const kind =
     commits.length === 0 ? 'nothing' : commits.every((landing) => landing.was === landing.commit) ? 'fastForward' : 'rebase';
-  return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign, uncommitted: changed.length };
+  return { ok: true, kind, ...outline, to: onto, tree, commits, foreign, uncommitted: changed.length };
 }
 
 /** Returns a refusal if the move would overwrite uncommitted work, else null. `edited` lists the tracked files with edits. */
@@ -167,11 +193,16 @@ async function checkUncommittedWork(
   const edits = overlapping(edited, paths);
   if (edits.length > 0) {
     const message = `uncommitted changes in ${top} touch files that the run changes: ${formatPaths(edits)}`;
-    return refuse('dirty', message, 'commit or stash those files and run `skein land` again; other edits can stay', edits);
+    return refuse(
+      'dirty',
+      message,
+      'commit or stash those files and repeat the `skein land` command; other edits can stay',
+      edits,
+    );
   }
   if (obstacles.length === 0) return null;
   const message = `landing would overwrite untracked or ignored files in ${top}: ${formatPaths(obstacles)}`;
-  return refuse('dirty', message, 'move those files away and run `skein land` again', obstacles);
+  return refuse('dirty', message, 'move those files away and repeat the `skein land` command', obstacles);
 }
 
 /**
@@ -197,7 +228,11 @@ export async function applyLand(
   const { branch, head, changed } = await readWorkingTreeState(io, top);
   if (branch === plan.branch && head === plan.to) return { ok: true, head };
   if (branch !== plan.branch || head !== plan.from) {
-    return refuse('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
+    return refuse(
+      'moved',
+      `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`,
+      'repeat the `skein land` command',
+    );
   }
   const overwriteRefusal = await checkUncommittedWork(io, top, plan, changed);
   if (overwriteRefusal !== null) return overwriteRefusal;
@@ -208,7 +243,7 @@ export async function applyLand(
   return refuse(
     'dirty',
     `git could not update ${plan.branch}: ${done.err.trim().split('\n')[0]}`,
-    `${paths.length > 0 ? 'move the named files away' : 'resolve what `git status` reports'} and run \`skein land\` again`,
+    `${paths.length > 0 ? 'move the named files away' : 'resolve what `git status` reports'} and repeat the \`skein land\` command`,
     paths,
   );
 }

@@ -1,16 +1,22 @@
 /** Merges two commits according to their history, as `git merge` does, but without a working tree. */
-import type { work } from '../../../core/contracts/index.ts';
-import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { DURABLE, gitFailure, git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
-import { resolveConflicts } from './resolve-conflicts.ts';
+import type { TreeEntry } from './trees.ts';
 
 export type ObjectOptions = GitOptions & { readonly objects: string };
 
 export type Merged =
   | { readonly ok: true; readonly tree: string } /** On a conflict, `tree` contains conflict markers. */
-  | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
+  | {
+      readonly ok: false;
+      readonly conflicts: readonly string[];
+      readonly tree: string;
+      readonly files: ReadonlyMap<string, ConflictedFile>;
+    };
 
-const CONFLICTS_LISTED = 50;
+/** The versions of a conflicting file, with renames followed. A version is absent if that commit has no such file. */
+export type ConflictedFile = { readonly [Stage in (typeof STAGES)[number]]?: TreeEntry };
+
+const STAGES = ['base', 'ours', 'theirs'] as const;
 
 /**
  * Returns git options for the object store of the user's repository. Callers outside a running run use these, because the run's
@@ -23,12 +29,18 @@ export async function objectStoreOptions(io: GitIo, top: string): Promise<Object
 
 /** Merges `theirs` into `ours`. Conflict markers are labelled with the two commit ids. */
 export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: string, theirs: string): Promise<Merged> {
-  const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', ours, theirs];
-  const merged = await git(io, args, { ...options, config: DURABLE });
-  const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
+  const args = ['merge-tree', '--write-tree', '-z', '--no-messages', ours, theirs];
+  const merged = await git(io, args, { ...options, config: [...DURABLE, 'merge.conflictStyle=merge'] });
+  const [tree = '', ...entries] = merged.out.split('\0').filter((part) => part !== '');
   if (merged.code === 0) return { ok: true, tree };
   if (merged.code !== 1 || tree === '') throw gitFailure(args, options, merged);
-  return { ok: false, conflicts: [...new Set(paths)], tree };
+
+  const files = new Map<string, ConflictedFile>();
+  for (const entry of entries) {
+    const [, mode = '', sha = '', stage, path = ''] = /^(\d+) (\w+) ([123])\t(.*)$/s.exec(entry) ?? [];
+    files.set(path, { ...files.get(path), [STAGES[Number(stage) - 1]!]: { mode, sha } });
+  }
+  return { ok: false, conflicts: [...files.keys()], tree, files };
 }
 
 /** Returns null if the commits have no common ancestor. */
@@ -42,22 +54,4 @@ export async function mergeBase(io: GitIo, options: GitOptions, one: string, oth
 /** Whether `commit` is `head` or one of its ancestors. */
 export async function contains(io: GitIo, options: GitOptions, head: string, commit: string): Promise<boolean> {
   return head === commit || (await mergeBase(io, options, head, commit)) === commit;
-}
-
-/**
- * Prepares a merge task, in which an agent resolves the conflicts of merging `commit` into `onto`. It writes two commits: `base`
- * is the merge with every conflict resolved in favour of `commit`, and its child `start` has the conflict markers. The same
- * arguments always give the same commits.
- */
-export async function startMerge(io: GitIo, options: ObjectOptions, onto: string, commit: string): Promise<work.MergeStart> {
-  const merged = await mergeCommits(io, options, onto, commit);
-  const conflicts = merged.ok ? [] : merged.conflicts;
-  const sides = { base: (await mergeBase(io, options, onto, commit))!, onto, change: commit, tree: merged.tree, conflicts };
-  const theirs = merged.ok ? null : await resolveConflicts(io, options, sides, 'theirs');
-  const { time } = await readCommit(io, onto, options);
-  const write = (tree: string, [parent, second]: readonly string[], message: string): Promise<string> =>
-    writeCommit(options.objects, buildCommit({ tree, parent: parent!, merged: second, message, author: 'Skein', time }));
-  const base = await write(theirs ?? merged.tree, [onto, commit], `Merge ${commit}, taking its side of any conflict\n`);
-  const start = await write(merged.tree, [base], 'Mark the conflicts\n');
-  return { onto, base, start, conflicts: conflicts.slice(0, CONFLICTS_LISTED), conflictsTotal: conflicts.length };
 }

@@ -2,15 +2,15 @@
  * Copies ("transplants") selected commits of a run onto another branch, the target. The tasks that were not selected are "left
  * out".
  *
- * This code never invents the resolution of a conflict, but it can reuse one from the run. If the target was merged into the
+ * The caller's `rebase` applies each change. If that fails, a resolution from the run may be reused. If the target was merged into the
  * run's branch, the conflict was already resolved there. A conflicting file then gets the run's version, with the changes of the
  * left-out tasks reverted. Otherwise the result is `Blocked`.
  */
-import { buildCommit, readCommit, writeCommit } from './commits.ts';
+import { buildCommit, readCommit, writeCommit, writeTemporaryCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
 import { GIT_EMAIL, type GitIo, gitOk } from './git.ts';
 import type { LoggedCommit } from './landing.ts';
-import { contains, mergeCommits, type Merged, type ObjectOptions } from './merge-commits.ts';
+import { contains, mergeBase, mergeCommits, type Merged, type ObjectOptions } from './merge-commits.ts';
 import { findTreeEntry } from './resolve-conflicts.ts';
 import { editTree, listTreeFiles } from './trees.ts';
 
@@ -24,6 +24,10 @@ export interface Blocked {
   readonly conflicts: readonly string[];
   /** A commit that must first be merged into the run's branch, so that the conflict is resolved there. */
   readonly merge?: string;
+  /** The commit whose change an agent could put on `onto` by itself. */
+  readonly pick?: { readonly change: string; readonly onto: string } | undefined;
+  /** Why keeping both sides was not accepted. */
+  readonly rejection?: string | undefined;
   /** A left-out task whose change to the conflicting files cannot be separated from the change that is being copied. */
   readonly entangled?: string;
   /** Why derived files, which a command generates from other files, could not be regenerated. */
@@ -35,6 +39,8 @@ export type Rebase = (commits: {
   readonly base: string;
   readonly onto: string;
   readonly change: string;
+  /** The ids of the tasks that are left out. */
+  readonly leftOut: readonly string[];
 }) => Promise<{ readonly ok: true; readonly tree: string } | Blocked>;
 
 export interface TransplantPlan {
@@ -48,7 +54,7 @@ export interface TransplantPlan {
   readonly heads?: readonly string[];
   /** The address with which Skein committed to those branches, if that is not its own. */
   readonly committer?: string | undefined;
-  /** Tried before git's plain three-way merge when a commit is cherry-picked. */
+  /** Default: git's plain three-way merge. */
   readonly rebase?: Rebase | undefined;
 }
 
@@ -88,12 +94,10 @@ export class Transplant {
       const tree =
         (await this.#withFiles(automaticMerge.tree, automaticMerge.ok ? [] : automaticMerge.conflicts, commit)) ?? original.tree;
       if (tree === original.tree) return { ok: true, commit: onto };
-      base = await this.#temporaryCommit(tree);
+      base = await writeTemporaryCommit(options.objects, tree);
     }
     const sides = { base, onto, change: commit };
-    const rebased = await this.#plan.rebase?.(sides);
-    if (rebased?.ok === false && rebased.failure !== undefined) return rebased;
-    const resolved = await this.#resolve(rebased?.ok === true ? rebased : await mergeTrees(io, options, sides));
+    const resolved = await this.#apply(sides, () => mergeTrees(io, options, sides));
     if (!resolved.ok) return resolved;
     // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
     if (this.#resolvedPaths.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
@@ -115,7 +119,10 @@ export class Transplant {
       const retried = merged.ok ? merged : await mergeTrees(io, options, { base, onto: other, change: head });
       if (retried.ok) merged = retried;
     }
-    const resolved = await this.#resolve(merged);
+    const base = merged.ok ? null : (squashed.at(-1) ?? (await mergeBase(io, options, head, other)));
+    const resolved = await (base === null
+      ? this.#resolve(merged)
+      : this.#apply({ base, onto: other, change: head }, async () => merged));
     if (!resolved.ok) return resolved;
     const parts = {
       tree: resolved.tree,
@@ -126,6 +133,15 @@ export class Transplant {
       time: Math.floor(Date.now() / 1000),
     };
     return { ok: true, commit: await writeCommit(options.objects, buildCommit(parts)) };
+  }
+
+  async #apply(sides: Omit<Parameters<Rebase>[0], 'leftOut'>, mergePlainly: () => Promise<Merged>): ReturnType<Rebase> {
+    const rebased = await this.#plan.rebase?.({ ...sides, leftOut: this.#plan.leftOut.map(({ task }) => task) });
+    if (rebased?.ok !== false) return this.#resolve(rebased ?? (await mergePlainly()));
+    const merged = await mergePlainly();
+    if (rebased.failure !== undefined || merged.ok) return rebased;
+    const resolved = await this.#resolve(merged);
+    return resolved.ok ? resolved : { ...resolved, ...rebased };
   }
 
   /**
@@ -166,7 +182,7 @@ export class Transplant {
     const runWithUpstream = await mergeCommits(io, options, tip, upstream);
     if (conflictsInPaths(runWithUpstream)) return { ...blocked, merge: upstream };
 
-    let source = await this.#temporaryCommit(runWithUpstream.tree);
+    let source = await writeTemporaryCommit(options.objects, runWithUpstream.tree);
     const upstreamFiles = await listTreeFiles(io, options, (await readCommit(io, upstream, options)).tree);
     for (const { commit, task } of leftOut.toReversed()) {
       const { parents } = await readCommit(io, commit, options);
@@ -177,7 +193,7 @@ export class Transplant {
       if (!conflictsInPaths(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
       const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
       if (conflictsInPaths(reverted)) return { ...blocked, entangled: task };
-      source = await this.#temporaryCommit(reverted.tree);
+      source = await writeTemporaryCommit(options.objects, reverted.tree);
     }
     // Without a merge commit in the run, nobody resolved this conflict, so the run's version must not win. For example, the
     // target may have deliberately reverted an earlier task.
@@ -195,13 +211,5 @@ export class Transplant {
     const edits = new Map<string, Awaited<ReturnType<typeof findTreeEntry>>>();
     for (const path of paths) edits.set(path, await findTreeEntry(this.#io, this.#options, commit, path, /blob|commit/));
     return editTree(this.#io, this.#options, tree, edits);
-  }
-
-  /** Wraps a tree in a commit without parents, for git operations that need a commit. */
-  #temporaryCommit(tree: string): Promise<string> {
-    return writeCommit(
-      this.#options.objects,
-      buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }),
-    );
   }
 }

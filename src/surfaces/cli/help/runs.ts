@@ -343,9 +343,13 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: 'Approve a held change or a waiting message',
     description: [
-      `Checks the change again and commits it to the run's branch, where it is ready. Starts no agent, and exits with 1 if it does not get there. ${WHICH_TASKS}`,
+      `Checks the change again and commits it to the run's branch, where it is ready. Starts its agent only to resolve a conflict, and exits with 1 if it does not get there. ${WHICH_TASKS}`,
     ],
-    flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' }, ...DECISION },
+    flags: {
+      message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' },
+      'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
+      ...DECISION,
+    },
     commonFlags: ['message', 'all', 'change'],
     examples: [
       ["skein approve parser -m 'The old test was wrong'", 'Approve one change'],

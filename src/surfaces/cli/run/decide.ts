@@ -15,6 +15,7 @@ import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { operate } from '../deployment.ts';
+import { conflictResolutionOptions } from './resolve-options.ts';
 import { askWhichTask } from './chosen-task.ts';
 import { heldLines, rememberedPart } from './report.ts';
 import { landedStatusText } from '../../shared/summary-text.ts';
@@ -81,6 +82,7 @@ async function decideChanges(
     // A server that runs this command for a person passes that person's name.
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
     const decided = await runs.review(run, {
+      ...(decision === 'approve' && (await conflictResolutionOptions(flags, surface, runs.repository))),
       task: spec.id,
       decision,
       comment: flags.text('message') ?? '',

@@ -1,5 +1,5 @@
 /**
- * The conflict resolution options of `skein land` and `skein pr`. Unless `--no-resolve` is given, a task's agent resolves its
+ * The conflict resolution options of `skein land`, `pr` and `approve`. Unless `--no-resolve` is given, a task's agent resolves its
  * conflicts within the daily budget.
  */
 import type { ResolveOptions } from '../../../features/run/index.ts';

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { work } from '../../../../src/core/contracts/index.ts';
 import { type ActivityIo, direct, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
+import { composeActivity } from '../../../../src/features/run/delivery/conflicts/compose-change.ts';
 import * as repository from '../../../../src/shared/workspace/index.ts';
 import { atFileEnd } from '../../../leavings.ts';
 
@@ -112,7 +113,7 @@ export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | '
   });
   const makeWorkspace = repository.workspaceActivity({ places });
   const takeChange = repository.takeActivity({ places });
-  const composeChange = repository.composeActivity({ places });
+  const composeChange = composeActivity(places);
   const self: Bench = {
     top,
     places,

@@ -50,7 +50,7 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
     const again = rivalAttempts(task, round, agent).findLast(hasFailed) ?? null;
     return { agent, tier: again === null ? 1 : 2, again };
   }
-  // A retry starts from the last attempt's edits, unless those hit a merge conflict. An attempt that was interrupted without any
+  // A retry starts from the last attempt's edits, unless `task.conflict` has those. An attempt that was interrupted without any
   // edits is skipped.
   const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
   // A change that was sent back passes the checks, so it is worth continuing however often that has happened.
@@ -86,17 +86,12 @@ export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord
 /**
  * Returns the rivals that get another turn: those that failed and have a retry left, and those whose change hit a merge conflict.
  */
-export function rivalsToRetry(
-  agents: Agents,
-  task: work.TaskRecord,
-  attemptsMax: number,
-  conflictsMax: number,
-): readonly string[] {
+export function rivalsToRetry(agents: Agents, task: work.TaskRecord, attemptsMax: number): readonly string[] {
   const round = currentRound(agents, task);
   return taskRivals(agents, task.spec).filter((name) => {
     const attemptsOfRival = rivalAttempts(task, round, name);
     const last = attemptsOfRival.at(-1);
-    if (last?.outcome === 'conflict') return task.conflicts < conflictsMax;
+    if (last?.outcome === 'conflict') return true;
     if (last === undefined || !hasFailed(last)) return false;
     return attemptsOfRival.filter(hasFailed).length < Math.min(RIVAL_FAILURES_MAX, attemptsMax);
   });

@@ -42,6 +42,16 @@ import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { AgentResults } from './agent-results.ts';
 import type { Retries } from './retries.ts';
+import {
+  canResolve,
+  describeConflict,
+  findBlocker,
+  ignoresConflicts,
+  inheritedByResolution,
+  newConflict,
+} from '../../delivery/core/conflicts.ts';
+import { isPick } from '../../delivery/core/merges.ts';
+import { Conflicts } from './conflicts.ts';
 import { Assessments } from './assessments.ts';
 import { collectedTests, Reproductions } from './reproductions.ts';
 import { type Selection, withoutContenders } from './selection.ts';
@@ -55,6 +65,7 @@ export class Attempts {
   readonly #selection: Selection;
   readonly #reproductions: Reproductions;
   readonly #assessments: Assessments;
+  readonly #conflicts: Conflicts;
 
   constructor(state: RunState, stopping: Stopping, results: AgentResults, retries: Retries, selection: Selection) {
     this.#state = state;
@@ -63,6 +74,7 @@ export class Attempts {
     this.#retries = retries;
     this.#selection = selection;
     this.#reproductions = new Reproductions(state, retries, selection);
+    this.#conflicts = new Conflicts(state, retries);
     this.#assessments = new Assessments(state, retries, selection);
   }
 
@@ -86,8 +98,10 @@ export class Attempts {
     const previousAttempt = task.attempts.at(-1);
     const isSameRole = previousAttempt?.role === role;
     const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
+    const conflict = role === undefined && edit === null && canResolve(run, task, agent) ? task.conflict : undefined;
+    const conflicted = task.attempts.find((earlier) => earlier.fence === conflict?.fence) ?? null;
     // The commit whose edits the workspace starts with, or null for a clean tree.
-    const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
+    const from = (edit ?? resumed ?? again)?.change ?? conflict?.change ?? (isPick(task) ? null : merged?.start) ?? null;
     const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : previousAttempt?.baseline;
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
@@ -97,14 +111,18 @@ export class Attempts {
       ...(role === undefined && (task.slot ?? 0) > 0 ? { slot: task.slot! } : {}),
       ...(task.correcting === undefined ? {} : { isCorrection: true as const }),
       ...(candidates === undefined ? {} : { isCandidate: true as const }),
-      ...coauthorsField(run, agent, resumed ?? again),
+      ...coauthorsField(run, agent, resumed ?? again ?? conflicted),
+      ...(conflict && { resolves: conflict.fence }),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
     // Keep the agent's session in three cases:
     // - The same agent continues its own work.
     // - This is the first attempt of a follow-up task, which inherited the session of the original task.
     // - The previous attempt was an automatic merge, which left that inherited session unused.
-    const continuesOwnWork = (resumed !== null || (tier === 2 && !hasRivals)) && previousAttempt?.agent === agent && isSameRole;
+    const continuesOwnWork =
+      (resumed !== null || conflicted === previousAttempt || (tier === 2 && !hasRivals)) &&
+      previousAttempt?.agent === agent &&
+      isSameRole;
     const session =
       continuesOwnWork || (previousAttempt === undefined ? task.follows !== undefined : previousAttempt.automatic === true)
         ? task.session
@@ -148,7 +166,9 @@ export class Attempts {
       state: 'preparing',
       detail: '',
     };
-    const payload = { ...baselinePayload(run, now), merge: { commit: task.merge!.commit, task: task.spec.id, fence } };
+    const { commit, pick, combines = 'all' } = task.merge!;
+    const merge = { commit, task: task.spec.id, fence, attributes: run.spec.base, combines, ...(pick && { pick }) };
+    const payload = { ...baselinePayload(run, now), merge };
     this.#state.perform(next, 'workspace', 'work.baseline', 'idempotent', payload);
     return agent;
   }
@@ -157,18 +177,29 @@ export class Attempts {
    * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts, or a person's reply or edits
    * are waiting, the task becomes ready for another attempt instead.
    */
-  #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
+  #onMerged({ conflict: _outdated, ...task }: work.TaskRecord, result: work.BaselineResult): void {
     const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
-    const { base, start, conflicts, conflictsTotal } = prepared;
+    const { base, start, conflicts, conflictsTotal, pickedFrom } = prepared;
     const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
     const next = { ...withAttempt(task, attempt), merge: { ...task.merge!, prepared }, errors: 0 };
     const merged = { merging: next.merge.commit, conflicts: conflictsTotal, against: result.blob.sha256 };
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, ...merged };
     this.#state.effects.audit({ kind: 'decision', body });
-    if (conflictsTotal === 0 && !hasPendingInput(task)) return this.#state.enqueue(next, attempt);
-    const ended = { ...attempt, outcome: conflictsTotal === 0 ? 'continued' : 'conflict', endedAt: this.#state.now } as const;
-    const detail = conflictsTotal === 0 ? '' : clip(`conflicts in ${conflicts.join(', ')}`, DETAIL_MAX);
-    this.#state.putTask({ ...withAttempt(next, ended), state: 'ready', detail });
+    const endedAt = this.#state.now;
+    if (conflictsTotal === 0 && pickedFrom === undefined) {
+      if (!hasPendingInput(task)) return this.#state.enqueue(next, attempt);
+      return this.#state.putTask({
+        ...withAttempt(next, { ...attempt, outcome: 'continued', endedAt }),
+        state: 'ready',
+        detail: '',
+      });
+    }
+
+    const conflict = { files: conflicts, filesTotal: conflictsTotal, with: [] };
+    const ended = withAttempt(next, { ...attempt, outcome: 'conflict', conflict, endedAt });
+    const detail = conflictsTotal === 0 ? '' : clip(describeConflict(conflict), DETAIL_MAX);
+    const conflicted = pickedFrom === undefined ? ended : this.#conflicts.withPickedChange(ended, start, pickedFrom);
+    this.#state.putTask({ ...conflicted, state: 'ready', detail });
   }
 
   onWorkspace(task: work.TaskRecord, outcome: ActivityOutcome<work.WorkspaceResult>): void {
@@ -183,7 +214,26 @@ export class Attempts {
     if ((endsRound && task.attempts.some(isContender)) || (task.hasNewReply === true && task.correcting !== undefined))
       return this.#abandon(task, { status: 'cancelled', detail: 'a reply arrived before the agent began' });
     if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
-    const payload = agentPayload(this.#state.active, task, outcome.value, this.#state.tasks);
+    const { marked } = outcome.value;
+    if (marked === undefined) this.#startAgent(task, outcome.value);
+    else this.#startResolution(task, outcome.value, marked);
+  }
+
+  /** A retry or a reply learns only here that its work conflicts. It then takes its files like any conflicted task. */
+  #startResolution(task: work.TaskRecord, workspace: work.WorkspaceResult, marked: work.MarkedConflicts): void {
+    const { tasks, active } = this.#state;
+    const attempt = lastAttempt(task);
+    const earlier = task.attempts.findLast(({ change }) => change === marked.change) ?? { ...attempt, change: marked.change };
+    const conflict = { ...(task.conflict ?? newConflict(tasks, task, earlier, marked.files, null)), marked };
+    const conflicted = { ...withAttempt(task, { ...attempt, resolves: conflict.fence }), conflict };
+    const mustWait =
+      task.conflict === undefined && (attempt.base !== active.tip || findBlocker(tasks, conflicted, []) !== undefined);
+    if (mustWait) this.#abandon(conflicted, { status: 'cancelled', detail: describeConflict({ ...marked, with: [] }) });
+    else this.#startAgent(conflicted, workspace);
+  }
+
+  #startAgent(task: work.TaskRecord, workspace: work.WorkspaceResult): void {
+    const payload = agentPayload(this.#state.active, task, workspace, this.#state.tasks);
     this.#state.perform(
       {
         // Earlier changes that could still be chosen have not seen a reply that this attempt reads.
@@ -253,7 +303,8 @@ export class Attempts {
     // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
     // because a goal evaluates its own tasks.
     const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
-    const review = boundedReasons([...screeningHolds, ...admissions, ...(outcome.value.review ?? [])]);
+    const { review: inheritedReasons, ...inherited } = inheritedByResolution(task, attempt, outcome.value);
+    const review = boundedReasons([...inheritedReasons, ...screeningHolds, ...admissions, ...(outcome.value.review ?? [])]);
     // A change that is ranked automatically, against rivals or by a goal's judge (`competes`), cannot wait for a person. Its
     // review reasons therefore reject it, unless `allow:` covers them.
     const disallowedReasons = this.#state.competes(task)
@@ -281,6 +332,8 @@ export class Attempts {
     const next = { ...withAttempt(task, taken), ...editFields };
     if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value))
       return this.#retries.awaitReply(next, taken);
+    if (task.conflict !== undefined && ignoresConflicts(this.#state.active, attempt, outcome.value))
+      return this.#conflicts.restart(task, task.conflict);
     if (allowsEmptyChange(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
       return this.#retries.noChangeFound(next, taken);
     if (violations.length > 0 || attempt.failure !== '') {
@@ -292,7 +345,13 @@ export class Attempts {
       return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
     }
     const payload = vetPayload(this.#state.active, task, outcome.value);
-    this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
+    this.#state.perform(
+      { ...withAttempt(next, { ...taken, ...inherited }), state: 'vetting' },
+      'vet',
+      'work.vet',
+      'idempotent',
+      payload,
+    );
   }
 
   /**

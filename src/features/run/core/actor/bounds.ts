@@ -1,7 +1,6 @@
 /** Limits on retries and record sizes that several parts of the run's actor share. */
 export const FILES_IN_RECORD = 50;
 export const ERRORS_MAX = 3; // consecutive infrastructure errors before a task is given up
-export const CONFLICTS_MAX = 5; // merge conflicts before a task is given up
 export const INTERRUPTIONS_MAX = 8; // interruptions before a task is given up, in case its agent keeps crashing the host
 export const VIOLATIONS_MAX = 50; // violations kept in a record; the stored check output has all of them
 /** The maximum length of the failure text that an agent gets for a retry. */

@@ -34,11 +34,12 @@ import {
   pendingReviewReasons,
   waitsForInstall,
 } from '../../delivery/core/landing-queue.ts';
-import { mergeReviewReasons } from '../../delivery/core/merges.ts';
+import { conflictedTasks, findLockHolder, hasLocks, whyNotCombined } from '../../delivery/core/conflicts.ts';
+import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
 import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { queuedAttempt, newLandingEntry, withAttempt, withQueuedContent } from '../records.ts';
+import { combinedFiles, queuedAttempt, newLandingEntry, withAttempt, withQueuedContent } from '../records.ts';
 import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
@@ -49,8 +50,9 @@ import {
 } from '../../delivery/core/regeneration.ts';
 import { followUp } from '../../agents/core/rivals.ts';
 import { advanceBaseline, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
-import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
+import { ERRORS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import { activityKey, type RunState } from './run-state.ts';
+import { Conflicts } from './conflicts.ts';
 import type { Stopping } from './stopping.ts';
 import type { Baselines } from './baselines.ts';
 import type { Retries } from './retries.ts';
@@ -66,6 +68,7 @@ export class Landing {
   readonly #baselines: Baselines;
   readonly #retries: Retries;
   readonly #reviews: Reviews;
+  readonly #conflicts: Conflicts;
 
   constructor(state: RunState, stopping: Stopping, baselines: Baselines, retries: Retries, reviews: Reviews) {
     this.#state = state;
@@ -73,19 +76,40 @@ export class Landing {
     this.#baselines = baselines;
     this.#retries = retries;
     this.#reviews = reviews;
+    this.#conflicts = new Conflicts(state, retries);
   }
 
   /** Lands, holds or rejects what has been checked, then starts what can be composed and checked. */
   advance(): void {
     this.#dropStaleVerdicts();
+    this.#applyLocks();
     this.#decideHead();
+    this.#applyLocks();
     this.#composeAndCheck();
   }
 
   /** Removes a change from the queue before it starts to land. The changes behind it are composed again without it. */
   withdraw(id: string): void {
+    if (!this.#state.queue.includes(id)) return;
     this.#recompose(this.#state.queue.indexOf(id));
     this.#state.dequeue(id);
+  }
+
+  /** Parks the changes whose files a conflicted task has locked, and queues again those whose files are free. */
+  #applyLocks(): void {
+    const holders = conflictedTasks(this.#state.tasks).filter(hasLocks);
+    const entered = [...this.#state.tasks.values()].filter(({ landing }) => landing !== null);
+    for (const task of entered.toSorted((a, b) => a.landing!.position - b.landing!.position)) {
+      const holder = findLockHolder(holders, task);
+      const isParked = task.landing!.isParked === true;
+      if (holder === undefined && isParked) this.#state.enqueue(task, queuedAttempt(task, task.landing!));
+      if (holder === undefined || isParked) continue;
+
+      this.withdraw(task.spec.id);
+      const withdrawn = this.#state.tasks.get(task.spec.id)!;
+      const detail = `waits for ${holder.spec.id}, which resolves a conflict in the same files`;
+      this.#state.putTask({ ...withdrawn, detail, landing: { ...withdrawn.landing!, isParked: true } });
+    }
   }
 
   onCompose(task: work.TaskRecord, outcome: ActivityOutcome<work.ComposeResult>): void {
@@ -101,7 +125,7 @@ export class Landing {
     this.#state.putTask({
       ...task,
       errors: 0,
-      landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts, violations },
+      landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts, otherTasks: value.otherTasks ?? [], violations },
     });
   }
 
@@ -214,19 +238,20 @@ export class Landing {
         else this.#retries.attemptFailed(task, emptyAttempt, 'refused', violations, failureText({ violations }));
         return this.#decideHead();
       }
-      const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
-      const conflicts = task.conflicts + 1;
-      const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
-      // Drop a merge task's `prepared` result, so that git merges again on the new tip.
-      const mergeAgain = task.merge === undefined ? {} : { merge: { id: task.merge.id, commit: task.merge.commit } };
-      const next = { ...withAttempt(task, attempt), conflicts, landing: null, ...mergeAgain };
-      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
-      else if (this.#retries.tryNextBest({ ...next, conflicts: task.conflicts })) return this.#decideHead();
-      else if (conflicts >= CONFLICTS_MAX || attempt.editedBy !== undefined) this.#retries.giveUp(next, 'open', detail);
-      else this.#state.putTask({ ...next, state: 'ready', detail });
+      this.#conflicts.onQueued(task, '');
+      return this.#decideHead();
+    }
+    const rejection = entry.stage === 'landing' ? null : whyNotCombined(this.#state.tasks, task);
+    if (rejection !== null) {
+      this.withdraw(id);
+      this.#conflicts.onQueued({ ...this.#state.tasks.get(id)!, landing: entry }, rejection);
       return this.#decideHead();
     }
     const landable = lastLandable(run, this.#state.queued());
+    if (landable !== null && isPick(landable)) {
+      this.#recordLanded(landable, entry.commit, landable);
+      return this.#decideHead();
+    }
     if (landable !== null) {
       if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(landable);
       return;
@@ -271,7 +296,8 @@ export class Landing {
       const entry = task.landing!;
       if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
         this.#compose(task, onto);
-      if (entry.commit === '') break; // later changes cannot be composed until this commit exists
+      // Later changes cannot be composed until this commit exists, and never on that of a pick.
+      if (entry.commit === '' || isPick(task)) break;
       onto = entry.commit;
     }
     this.#startChecks();
@@ -432,7 +458,7 @@ export class Landing {
     };
     this.#state.putTask({ ...withQueuedContent(task), attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
     const addedFields = followUpTask === null ? {} : this.#state.addTasks([followUpTask]);
-    this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
+    this.#state.putRun({ ...run, tip: isPick(task) ? run.tip : commit, landed: run.landed + 1 });
     const { agent, fence } = attempt;
     const body = {
       run: run.spec.run,
@@ -444,6 +470,7 @@ export class Landing {
       accepted: reasonsAsJson(accepted),
       approvedBy: attempt.approval?.by ?? null,
       tree: entry.tree,
+      ...(combinedFiles(task).length > 0 && { combined: combinedFiles(task) }),
       checkedAs: checkedAs ?? null,
       ...addedFields,
     };

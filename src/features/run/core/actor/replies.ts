@@ -46,7 +46,11 @@ export class Replies {
     )
       return;
     const { id, by, text, edit, merge } = reply;
-    if (merge !== undefined) return this.#receiveMerge(task, { id, commit: merge.commit }, by, merge.replaces);
+    this.#state.includeInSession(task);
+    if (merge !== undefined) {
+      const { replaces, ...request } = merge;
+      return this.#receiveMerge(task, { id, ...request }, by, replaces);
+    }
     const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
     this.#state.putTask({ ...withMessage(task, { from: 'person', by, text, at: now, id }), ...edited, hasNewReply: true });
     const body = { run: run.spec.run, task: task.spec.id, by, reply: text, edit: edit?.change ?? null };
@@ -81,7 +85,13 @@ export class Replies {
     const replacesTask = replaces === request.commit && isIdle && task.merge === undefined;
     const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
     this.#state.putTask({ ...task, ...next });
-    const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
+    const body = {
+      run: this.#state.active.spec.run,
+      task: task.spec.id,
+      by,
+      merge: request.commit,
+      ...(request.pick && { pick: request.pick }),
+    };
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
@@ -147,7 +157,7 @@ export class Replies {
     const agent = task.attempts.at(-1)!.agent;
     // Only the original commit stands for the task, so that reverting a follow-up does not make the whole task run again.
     const { identity: _original, isFollowUp: _continued, ...originalSpec } = this.#state.tasks.get(follows)!.spec;
-    const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec);
+    const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec, merge);
     const continues = workSoFar([...this.#state.tasks.values()].filter((each) => (each.follows ?? each.spec.id) === follows));
     // A person asked for the follow-up (`given`), and it need not repair the original task's failing check again (`mends`).
     const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null, continues }]);

@@ -19,7 +19,7 @@ import { bestCandidate, maxRivalFailures, rivalsToRetry, currentRound, attemptSh
 import { isTryingCandidates } from '../../agents/core/turns.ts';
 import { seniorFor } from '../../plan/core/routing/eligibility.ts';
 import { describeTaskState } from '../../tasks/core/task-edits.ts';
-import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
+import { VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import { type Selection, withoutContenders } from './selection.ts';
 
@@ -147,7 +147,7 @@ export class Retries {
     const { agents, limits } = this.#state.active.spec;
     const best = bestCandidate(task);
     if (best !== null) return this.#state.enqueue(task, best);
-    const left = rivalsToRetry(agents, task, limits.attemptsMax, CONFLICTS_MAX);
+    const left = rivalsToRetry(agents, task, limits.attemptsMax);
     const { since } = currentRound(agents, task);
     if (left.length > 0)
       return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });

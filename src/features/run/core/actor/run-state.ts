@@ -55,7 +55,7 @@ export class RunState {
     tasks.sort((a, b) => a.order - b.order);
     this.#tasks = new Map(tasks.map((task) => [task.spec.id, task]));
     this.#queue = tasks
-      .filter((task) => task.landing !== null)
+      .filter((task) => task.landing !== null && task.landing.isParked !== true)
       .toSorted((a, b) => a.landing!.position - b.landing!.position)
       .map((task) => task.spec.id);
   }
@@ -80,7 +80,7 @@ export class RunState {
     return this.#probes;
   }
 
-  /** Ids of the tasks in the landing queue, head first. */
+  /** Ids of the tasks in the landing queue, head first, without those that are parked. */
   get queue(): readonly string[] {
     return this.#queue;
   }
@@ -170,6 +170,15 @@ export class RunState {
       deadline: null,
       ...haltOptions,
     });
+  }
+
+  /** Whether this session may start the task. */
+  isInSession({ spec, follows = spec.id }: work.TaskRecord): boolean {
+    return this.active.only?.includes(follows) ?? true;
+  }
+
+  includeInSession(task: work.TaskRecord): void {
+    if (!this.isInSession(task)) this.putRun({ ...this.active, only: [...this.active.only!, task.follows ?? task.spec.id] });
   }
 
   hasRivals(task: work.TaskRecord): boolean {

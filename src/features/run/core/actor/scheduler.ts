@@ -20,6 +20,7 @@ import {
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { currentUsageLimit } from '../../agents/core/rate-limits.ts';
+import { type ConflictedTask, conflictedTasks, findBlocker } from '../../delivery/core/conflicts.ts';
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
 import { runningLanes } from '../lanes.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
@@ -106,7 +107,7 @@ export class Scheduler {
     this.#dispatch(run);
   }
 
-  /** Starts ready tasks in scheduling order, which puts the critical path first. */
+  /** Starts ready tasks in scheduling order, which puts the critical path first. Conflicted tasks go before all others. */
   #dispatch(run: work.RunRecord): void {
     // `agentsElsewhere` is the number of additional agent slots on remote machines.
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
@@ -122,9 +123,18 @@ export class Scheduler {
     let estimates: Estimates | null = null;
     const getEstimates = (): Estimates =>
       (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values(), run.spec.routing?.strategy));
-    for (const task of this.#state.tasks.values()) {
+    const conflicted = new Map(conflictedTasks(this.#state.tasks).map((task) => [task.spec.id, task]));
+    const waiting: ConflictedTask[] = [];
+    for (const id of conflicted.size === 0
+      ? this.#state.tasks.keys()
+      : new Set([...conflicted.keys(), ...this.#state.tasks.keys()])) {
+      const task = this.#state.tasks.get(id)!;
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
-      if (task.state !== 'ready') continue;
+      if (task.state !== 'ready' || !this.#state.isInSession(task)) continue;
+      if (conflicted.has(id) && this.#waitsForFiles(conflicted.get(id)!, waiting)) {
+        dispatch.ready -= 1;
+        continue;
+      }
       // A stop left the agent's edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
@@ -142,6 +152,16 @@ export class Scheduler {
       let agent: string | null;
       while ((agent = this.#startEarly(this.#state.tasks.get(id)!, dispatch, getEstimates)) !== null) countStart(dispatch, agent);
     }
+  }
+
+  /** Whether another task has or gets its files first. If so, it joins `waiting`. */
+  #waitsForFiles(task: ConflictedTask, waiting: ConflictedTask[]): boolean {
+    const blocker = findBlocker(this.#state.tasks, task, waiting);
+    if (blocker === undefined) return false;
+    waiting.push(task);
+    const detail = `has a conflict, and waits for ${blocker.spec.id}, which changes the same files`;
+    if (task.detail !== detail) this.#state.putTask({ ...task, detail });
+    return true;
   }
 
   /** Starts the task's next early attempt, and returns its agent. If none may start now, the attempt can still take its turn. */

@@ -62,9 +62,9 @@ export class RunSessions {
    * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session only
    * serves a person's reply to one task, so other tasks that were given up are not retried.
    */
-  resume({ limits, policy, tipTree, standings, reply, by }: work.Resume): void {
-    const run = this.#state.run;
-    if (run === null) return;
+  resume({ limits, policy, tipTree, standings, reply, only, by }: work.Resume): void {
+    if (this.#state.run === null) return;
+    const { only: _earlier, ...run } = this.#state.run;
     const deadline = this.#state.now + limits.wallTime;
     const sittings = run.sittings + 1;
     const hadEnded = !isActive(run);
@@ -87,6 +87,7 @@ export class RunSessions {
       endedAt: null,
       deadline,
       sittings,
+      ...(only !== undefined && { only: [this.#state.tasks.get(only)?.follows ?? only] }),
     });
     this.#state.effects.timer('deadline', deadline);
     this.#state.auditSession(policy, by);
@@ -104,7 +105,7 @@ export class RunSessions {
     // baseline.
     if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
-    if (reply !== undefined) return;
+    if (reply !== undefined || only !== undefined) return;
     for (const task of this.#state.tasks.values()) {
       // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
       if (task.state === 'open')

@@ -36,6 +36,7 @@ export class TaskControl {
         { ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField },
       ]);
       this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
+      this.#state.includeInSession(tasks.get(id)!);
       this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
     }
   }

@@ -10,6 +10,8 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BatchEntry } from './batches.ts';
 import { isAssessed, isOutdated, usableReproduction } from '../../agents/core/turns.ts';
+import { sidesToCheck } from './conflicts.ts';
+import { isPick } from './merges.ts';
 import { commitMessage } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { clip } from '../../core/record-size.ts';
@@ -28,6 +30,7 @@ type Queue = readonly work.TaskRecord[];
  * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
  * - the run assesses it or it is a follow-up, so that its label counts;
  * - it alters checks, has review reasons or an approval, or is a merge;
+ * - it combines code with another change's, or resolves a conflict;
  * - regenerating its derived files failed or needs review;
  * - its task has checks of its own, or it may repair a failing check.
  */
@@ -35,6 +38,7 @@ export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): bool
   const { review = [], approval } = queuedAttempt(task, task.landing!);
   if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
+  if (sidesToCheck(run, task) !== undefined) return true;
   const { regeneration } = task.landing!;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;
@@ -138,12 +142,14 @@ export function checkPayload(
   // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no
   // such exemption.
   const claims = task.addedBy === undefined ? task.spec.claims : [];
-  const guards = guardChecks(earlier).filter(({ command }) => !task.spec.checks.includes(command));
+  const guards = guardChecks(isPick(task) ? [] : earlier).filter(({ command }) => !task.spec.checks.includes(command));
   // An assessment still holds if the change is applied on the commit at which it was made.
   const attempt = queuedAttempt(task, entry);
   const measured = attempt.assessment?.measured;
   const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
-  const isPlainMerge = task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined);
+  const isPlainMerge =
+    task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
+  const sides = sidesToCheck(run, task);
   const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
   return {
     run: spec.run,
@@ -161,6 +167,7 @@ export function checkPayload(
     serial: baseline!.serial,
     sandbox: spec.sandbox,
     guards,
+    ...(sides && { sides }),
     // An unusable check is one that gave no comparable result in the baseline. It holds changes for review only in a run with
     // user-written (`given`) tasks, because other runs are unattended.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),

@@ -5,6 +5,7 @@ import { withoutHaltedAgents } from '../../../agents/core/halted-agents.ts';
 import { currentUsageLimit } from '../../../agents/core/rate-limits.ts';
 import { chooseNextAttempt } from '../../../agents/core/rivals.ts';
 import { evidenceTurn } from '../../../agents/core/turns.ts';
+import { canResolve } from '../../../delivery/core/conflicts.ts';
 import { mergesAutomatically } from '../../../delivery/core/merges.ts';
 import { hasEditsInWorkspace } from '../../../core/records.ts';
 import { unassignedAgents } from '../../../tasks/core/found-tasks.ts';
@@ -34,11 +35,13 @@ export function agentsFor(
 }
 
 /**
- * If a person's reply or edits are waiting, returns the agent of the task's last attempt, which must continue the conversation.
+ * If a person's reply, their edits or a conflict is waiting, returns the agent of the task's last attempt, which must continue the conversation.
  * Otherwise returns undefined.
  */
 function authorFor(run: work.RunRecord, task: work.TaskRecord): work.AgentSpec | undefined {
-  if (!hasPendingInput(task) || task.attempts.at(-1)?.role !== undefined) return undefined;
+  const last = task.attempts.findLast(({ outcome }) => outcome !== 'interrupted');
+  const resolves = task.conflict !== undefined && last?.outcome === 'conflict' && canResolve(run, task, last.agent);
+  if (!(resolves || hasPendingInput(task)) || task.attempts.at(-1)?.role !== undefined) return undefined;
   return run.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
 }
 
@@ -50,8 +53,8 @@ export function taskRoutes(
   estimates: () => Estimates,
 ): readonly Route[] {
   if (authorFor(run, task) === undefined) return chooseRoutes(run.spec, agents, task, estimates);
-  // A person's reply is waiting, so the agent of the last attempt (the author) must continue.
-  return [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } }];
+  const detail = hasPendingInput(task) ? 'continues its session with a reply' : 'resolves the conflict in its own work';
+  return [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail } }];
 }
 
 /**

@@ -1,0 +1,80 @@
+/** Extends `work.check` for a commit in which two changes met: the tests of each side must be seen to pass on it. */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
+import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
+import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
+import type { WorkTable } from '../../activity-options.ts';
+import { type Checks, readVerdicts, runChecks, type Verdict } from '../../checks/io/index.ts';
+import { VIOLATIONS_MAX } from '../../core/actor/bounds.ts';
+import { failureText } from '../../verdict/core/failure-text.ts';
+import { boundedReasons } from '../../verdict/core/review.ts';
+import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
+import { findLostTests, type LostTests } from '../core/combinations.ts';
+
+type Check = WorkTable['work.check'];
+
+/**
+ * A combination that loses any test is rejected. So is a resolution that loses a test of the other side, whatever the task claims
+ * or allows. An agent may rename its own tests, so its resolution is held only if they have become fewer.
+ */
+export function checkingSides(checks: (repository: string) => Checks, check: Check): Check {
+  return async (payload, io) => {
+    const result = await check(payload, io);
+    const { sides } = payload;
+    if (sides === undefined || result.violations.length > 0 || result.untested !== undefined) return result;
+    const lost = await compareSides(checks(payload.repository), payload, sides, result, io);
+
+    const isResolution = sides.combined.length === 0;
+    const ownLost = lost
+      .flatMap(({ own, unmatched }) => (isResolution && own.length <= unmatched ? [] : own))
+      .map((test) => `${test}: this change had the test, but it is now missing, or shadowed by one of the same name`);
+    const details = [
+      ...lost.flatMap(({ other }) => other.map((test) => `${test}: this test of the other change no longer passes`)),
+      ...(isResolution ? [] : ownLost),
+      ...(lost.length === 0 && sides.combined.some(isTestFile) ? ['no check reports which of the combined tests ran'] : []),
+    ];
+    if (details.length > 0) {
+      const violations = details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'test-disappeared' as const, detail }));
+      return { verdicts: result.verdicts, blob: result.blob, violations, failure: failureText({ violations }) };
+    }
+    const reasons = boundedReasons(ownLost.map((detail) => ({ kind: 'removed-test', detail })));
+    return reasons.length === 0 ? result : { ...result, review: [...(result.review ?? []), ...reasons] };
+  };
+}
+
+/** Returns an entry for each check whose tests can be compared. */
+async function compareSides(
+  checks: Checks,
+  payload: work.CheckPayload,
+  sides: work.CheckedSides,
+  checked: work.CheckResult,
+  io: ActivityIo,
+): Promise<LostTests[]> {
+  const others = await readVerdicts(io.blobs, payload.baseline);
+  const all = await readVerdicts(io.blobs, checked.blob);
+  const results = all.filter(
+    ({ check, tests, counts }) => (tests ?? counts) !== null && others.some((other) => other.check === check),
+  );
+  if (results.length === 0) return [];
+
+  const request = {
+    checks: all.flatMap(({ spec }) => spec ?? []),
+    wants: ({ name }: work.CheckSpec): boolean => results.some(({ check }) => check === name),
+    blames: (): boolean => false,
+    serial: payload.serial,
+    unstable: payload.unstable,
+  };
+  const verdictsAt = async (commit: string): Promise<Verdict[]> => {
+    const { tree } = await readCommit(io, commit, await runtimeGit(io, checks.options.places, payload));
+    const measured = await runChecks(checks, { ...payload, tree }, request, io);
+    return measured.problem === null ? measured.results.map(({ verdict }) => verdict) : [];
+  };
+  const bases = sides.baseline === undefined ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
+  const owns = await verdictsAt(sides.change);
+
+  return results.flatMap((result) => {
+    const [base, own, other] = [bases, owns, others].map((verdicts) => verdicts.find(({ check }) => check === result.check));
+    const empty = { ...result, tests: null, counts: null };
+    return (own && other && findLostTests({ base: base ?? empty, own, other, result })) ?? [];
+  });
+}

@@ -1,0 +1,197 @@
+/**
+ * The rules for a task whose change conflicts with the tip. It keeps its change in `task.conflict`, and its agent resolves the
+ * conflict on the new tip. Meanwhile the task locks all of its files, so that it cannot lose again.
+ *
+ * Locks are derived from the records and are never stored. A conflicted task has them only while it makes progress, so a wait for
+ * a person, a limit or a provider releases them, and a crash cannot leave one behind.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { taskRivals } from '../../agents/core/rivals.ts';
+import { replyCount, usableReproduction } from '../../agents/core/turns.ts';
+import { combinedFiles, isBusy, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
+import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
+import { isProse } from './combinations.ts';
+import { conflictInstructions, isPick } from './merges.ts';
+
+type Tasks = ReadonlyMap<string, work.TaskRecord>;
+type Paths = work.TaskConflict['paths'];
+export type ConflictedTask = work.TaskRecord & { readonly conflict: work.TaskConflict };
+
+export const UNVERIFIED_COMBINATION = 'Both sides only inserted lines, but no tests show that each still works.';
+const NAMES_MAX = 5;
+
+/** Starts the record of a conflict of this attempt's change. `rejection` is null if the change was not finished. */
+export function newConflict(
+  tasks: Tasks,
+  task: work.TaskRecord,
+  attempt: work.AttemptRecord,
+  files: readonly string[],
+  rejection: string | null,
+): work.TaskConflict {
+  const { fence, base, baseline, said = '', approval } = attempt;
+  const change = attempt.change!;
+  const own = changedPaths(task, attempt);
+  const approved = approval === undefined ? task.conflict?.approved : { change, approval };
+  return {
+    order: task.conflict?.order ?? (conflictedTasks(tasks).at(-1)?.conflict.order ?? 0) + 1,
+    fence,
+    change,
+    paths: own && [...new Set([...files, ...own])],
+    ...(rejection !== null && { finished: { base, ...(baseline && { baseline }), said, rejection, replies: replyCount(task) } }),
+    ...(approved && { approved }),
+    ...(task.conflict?.restarts && { restarts: true }),
+  };
+}
+
+/** The conflicted tasks that will land on the run's branch, in the order in which they get their files. */
+export function conflictedTasks(tasks: Tasks): ConflictedTask[] {
+  const all = [...tasks.values()].filter((task): task is ConflictedTask => task.conflict !== undefined && !isPick(task));
+  return all.toSorted((a, b) => a.conflict.order - b.conflict.order);
+}
+
+export function hasLocks(task: work.TaskRecord): boolean {
+  return task.landing !== null || (isBusy(task) && !isWaitingForTurn(task));
+}
+
+/** Returns the one of `holders` that keeps this queued change from landing. Among holders, the earlier conflict goes first. */
+export function findLockHolder(holders: readonly ConflictedTask[], task: work.TaskRecord): ConflictedTask | undefined {
+  if (holders.length === 0 || isPick(task) || task.state === 'landing') return undefined;
+  const paths = changedPaths(task, queuedAttempt(task, task.landing!));
+  return holders.find(({ conflict }) => conflict.order < (task.conflict?.order ?? Infinity) && overlap(conflict.paths, paths));
+}
+
+/**
+ * Returns the task for which a conflicted one must wait before it takes its files: one that has locked any of them, is landing
+ * on them, or is among those `ahead` of it in the wait.
+ */
+export function findBlocker(tasks: Tasks, task: ConflictedTask, ahead: readonly ConflictedTask[]): work.TaskRecord | undefined {
+  const { paths } = task.conflict;
+  const holders = conflictedTasks(tasks).filter((other) => other.spec.id !== task.spec.id && hasLocks(other));
+  const isLandingOnThem = (other: work.TaskRecord): boolean =>
+    other.state === 'landing' && overlap(paths, changedPaths(other, queuedAttempt(other, other.landing!)));
+  return (
+    [...holders, ...ahead].find(({ conflict }) => overlap(paths, conflict.paths)) ?? [...tasks.values()].find(isLandingOnThem)
+  );
+}
+
+/** Whether the agent can be given conflict markers. A recording and a goal's programs only ever make their one change. */
+export function canResolve({ spec: { agents } }: work.RunRecord, { spec, conflict }: work.TaskRecord, agent: string): boolean {
+  const competes = spec.judge.length > 0 || taskRivals(agents, spec).length > 0;
+  return !competes && conflict?.restarts !== true && agents.find(({ name }) => name === agent)?.kind !== 'recorded';
+}
+
+/**
+ * Whether the attempt shows that its command is a script, such as a codemod, which does not act on conflicts. A command that
+ * takes the prompt and then fails has shown nothing of the kind.
+ */
+export function ignoresConflicts({ spec }: work.RunRecord, attempt: work.AttemptRecord, taken: work.TakeResult): boolean {
+  const agent = spec.agents.find(({ name }) => name === attempt.agent);
+  if (agent?.kind !== 'shell' || taken.isUnresolved !== true || attempt.violations.length > 0) return false;
+  return attempt.failure === '' || !agent.argv.some((argument) => argument.includes('{prompt}'));
+}
+
+/** The settings with which the task's earlier change is put in a workspace. */
+export function carrySettings({ spec }: work.RunRecord, { conflict }: work.TaskRecord): work.Carry {
+  return { attributes: spec.base, ...(conflict?.finished && { rejected: conflict.change }) };
+}
+
+/** What a resolution keeps of the change that it replaces: its description and, if its lines are the same, its approval. */
+export function inheritedByResolution(
+  { conflict, spec }: work.TaskRecord,
+  attempt: work.AttemptRecord,
+  { unapproved }: work.TakeResult,
+): Pick<work.AttemptRecord, 'said' | 'approval'> & { readonly review: readonly work.ReviewReason[] } {
+  const description = (attempt.resolves === undefined ? undefined : conflict?.finished?.said) ?? '';
+  const said = description === '' ? {} : { said: description };
+  const review = spec.given ? admissionReasons(description) : [];
+  const approval = conflict?.approved?.approval;
+  if (approval === undefined || unapproved === undefined) return { ...said, review };
+  if (unapproved.length === 0) return { ...said, review, approval };
+
+  // The kind of an approved reason is one that `allow:` does not cover.
+  const { kind = 'reviewer' } = approval.reasons[0] ?? {};
+  const detail = `resolving a conflict changed what ${approval.by} approved: ${unapproved.join('; ')}`;
+  return { ...said, review: [{ kind, detail }, ...review] };
+}
+
+/** Returns the change whose tests must be seen to pass on a queued commit, if that combines code or resolves a conflict. */
+export function sidesToCheck(run: work.RunRecord, task: work.TaskRecord): work.CheckedSides | undefined {
+  const { base, change, baseline = run.baseline!.blob, resolves } = queuedAttempt(task, task.landing!);
+  const combined = combinedFiles(task).filter((path) => !isProse(path));
+  const merged = task.merge?.prepared;
+  if (combined.length > 0) {
+    return merged?.combined
+      ? { base: merged.combined.fork, change: merged.onto, combined }
+      : { base, change: change!, baseline, combined };
+  }
+
+  // A reply may have asked for other tests.
+  const { conflict } = task;
+  if (resolves === undefined || conflict?.finished?.replies !== replyCount(task)) return undefined;
+  const { finished } = conflict;
+  return { base: finished.base, change: conflict.change, ...(finished.baseline && { baseline: finished.baseline }), combined };
+}
+
+/** Returns why the combination at the head of the queue cannot stand, or null if nothing speaks against it so far. */
+export function whyNotCombined(tasks: Tasks, task: work.TaskRecord): string | null {
+  const entry = task.landing!;
+  const files = combinedFiles(task);
+  const hasCode = !files.every(isProse);
+  const isUntouchedMerge = hasCode && queuedAttempt(task, entry).automatic === true;
+  if (files.length === 0 || (task.merge !== undefined && !isUntouchedMerge)) return null;
+
+  const isChecked = entry.stage === 'checked';
+  if (isChecked && entry.violations.length > 0) return `Keeping the lines of both sides failed the checks:\n${entry.failure}`;
+  if (!hasCode || task.merge !== undefined) return null;
+
+  const isUnverified = isChecked && entry.found?.untested === undefined && (entry.found?.verifiedBy ?? []).length === 0;
+  const areOthersVerified = (entry.otherTasks ?? []).every((id) => isVerifiedByChecks(tasks.get(id ?? '')));
+  return isUnverified || !areOthersVerified ? UNVERIFIED_COMBINATION : null;
+}
+
+/** Returns the agent's instructions, or null if its attempt resolves no conflict. */
+export function resolutionText(task: work.TaskRecord): string | null {
+  const { conflict } = task;
+  const { resolves, base } = task.attempts.at(-1)!;
+  if (conflict === undefined || resolves === undefined) return null;
+  const { change = conflict.change, files = [], filesTotal = 0, others } = conflict.marked ?? {};
+  return [
+    conflict.finished === undefined
+      ? `Your files have your earlier work on this task, which you continue. The work of others, commit ${base}, is now merged into your files.`
+      : `This task is already done, in commit ${conflict.change}: do not do it again. The work of others, commit ${base}, is now merged into your files.`,
+    ...(isPick(task)
+      ? ['Other tasks that it was built on may have been left out on purpose. Do not bring their work back.']
+      : []),
+    ...conflictInstructions({
+      files,
+      filesTotal,
+      others,
+      sides: `Lines after "<<<<<<< ${base}" are the other change's, and lines before ">>>>>>> ${change}" are this task's.`,
+    }),
+    ...(conflict.finished?.rejection ? [conflict.finished.rejection] : []),
+  ].join('\n');
+}
+
+/** For example "conflict with cart in src/index.js". */
+export function describeConflict({ files, filesTotal, with: tasks }: NonNullable<work.AttemptRecord['conflict']>): string {
+  const list = (names: readonly string[], total: number): string =>
+    names.slice(0, NAMES_MAX).join(', ') + (total > NAMES_MAX ? ` and ${total - NAMES_MAX} more` : '');
+  return `conflict${tasks.length === 0 ? '' : ` with ${list(tasks, tasks.length)}`} in ${list(files, filesTotal)}`;
+}
+
+/** A reproduction that no check runs would not be seen to pass on a later commit. */
+function isVerifiedByChecks(task: work.TaskRecord | undefined): boolean {
+  const reproduction = task?.evidence?.reproduction;
+  const unseen = reproduction?.detail || reproduction?.notRunByChecks ? reproduction.tests : [];
+  return (task?.verifiedBy ?? []).some((test) => !unseen.includes(test));
+}
+
+/** Null stands for all paths: a merge, or a change with more files than its record lists. */
+function changedPaths(task: work.TaskRecord, { files, filesTotal }: work.AttemptRecord): Paths {
+  if (task.merge !== undefined || files.length < filesTotal) return null;
+  return [...files.map(({ path }) => path), ...(usableReproduction(task)?.paths ?? [])];
+}
+
+function overlap(first: Paths, second: Paths): boolean {
+  return first === null || second === null || first.some((path) => second.includes(path));
+}

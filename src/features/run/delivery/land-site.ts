@@ -1,0 +1,21 @@
+/** What landing and publishing need from their caller. */
+import type { work } from '../../../core/contracts/index.ts';
+import type { Halts } from '../../../platform/halt/halts.ts';
+import type { Places } from '../../../runtime/embedded/index.ts';
+import type { GitIo } from '../../../shared/workspace/index.ts';
+import type { CheckChoice } from '../types.ts';
+
+/** The repository and services that landing and publishing use. `places` gives the paths of Skein's directories. */
+export interface LandSite {
+  readonly io: GitIo;
+  readonly repository: string;
+  readonly places: Places;
+  readonly halts: Halts;
+  /** Called after each push and each change of a pull request. */
+  readonly onSent?: (action: work.OutwardAction) => void;
+}
+
+export interface LocalLandSite extends LandSite {
+  /** Returns the checks that the text of a `skein.yaml` lists, or null if it has no list. Throws `ProblemError`. */
+  readonly parseChecks: (text: string) => Promise<readonly CheckChoice[] | null>;
+}

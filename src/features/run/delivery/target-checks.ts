@@ -1,0 +1,34 @@
+/** Finds the checks that the user's branch has now, and that the run did not have. */
+import type { work } from '../../../core/contracts/index.ts';
+import { userPath } from '../../../shared/workspace/environment/env.ts';
+import { readTree } from '../../../shared/workspace/repository/read-tree.ts';
+import { checksConfig } from '../checks/checks-config.ts';
+import { detectChecks } from '../checks/io/index.ts';
+import type { LocalLandSite } from './land-site.ts';
+
+/**
+ * Returns the checks of `head`: those of its `skein.yaml`, or else the detected ones. A detected check that the run's base had
+ * too was replaced on purpose, and stays so. Throws `ProblemError` if `skein.yaml` is invalid.
+ */
+export async function addedChecks(
+  { io, repository, parseChecks }: LocalLandSite,
+  spec: work.RunRecord['spec'],
+  head: string,
+): Promise<work.CheckSpec[]> {
+  const path = userPath(process.env);
+  const tree = await readTree(io, repository, head);
+  const text = await tree.readFile('skein.yaml');
+  const configured = text === null ? null : await parseChecks(text);
+  if (configured === null && head === spec.base) return [];
+
+  const without = (checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] =>
+    checks.filter(({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory));
+  let added = without((await detectChecks(repository, tree, checksConfig(configured), path)).checks, spec.checks);
+  if (configured === null && added.length > 0) {
+    added = without(added, (await detectChecks(repository, await readTree(io, repository, spec.base), {}, path)).checks);
+  }
+  // Verdicts are compared by the check's name.
+  return added.map((check) =>
+    spec.checks.some(({ name }) => name === check.name) ? { ...check, name: `${check.name} (current)` } : check,
+  );
+}
