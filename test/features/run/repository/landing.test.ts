@@ -42,7 +42,11 @@ it('puts changes on one another and names conflicts by path', async () => {
   expect(sh(b.top, 'show', `skein/${b.run}:a.txt`)).toBe('ONE\ntwo\nthree\nfour\nFIVE');
   const { path } = await b.workspace('three');
   write(path, { 'a.txt': three! });
-  expect(await b.compose(await b.take(path, 'three'), 'three', { onto: first })).toEqual({ ok: false, conflicts: ['a.txt'] });
+  expect(await b.compose(await b.take(path, 'three'), 'three', { onto: first })).toEqual({
+    ok: false,
+    conflicts: ['a.txt'],
+    otherTasks: ['one'],
+  });
 });
 
 it('composes no commit without a change: what somebody else did first leaves nothing, and that is no conflict', async () => {

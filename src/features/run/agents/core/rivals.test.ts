@@ -98,10 +98,9 @@ describe('who tries a task', () => {
       attempt(2, 'infer', 'refused'),
       attempt(3, 'recorder', 'conflict'),
     ]);
-    const left = rivalsToRetry(AGENTS, tried, 3, 5);
+    const left = rivalsToRetry(AGENTS, tried, 3);
     expect(left).toEqual(['infer', 'recorder']);
-    expect(rivalsToRetry(AGENTS, tried, 1, 5)).toEqual(['recorder']);
-    expect(rivalsToRetry(AGENTS, { ...tried, conflicts: 5 }, 3, 5)).toEqual(['infer']);
+    expect(rivalsToRetry(AGENTS, tried, 1)).toEqual(['recorder']);
     const next = chooseNextAttempt(AGENTS, { ...tried, round: { base: null, left, since: 0 } });
     expect([next?.agent, next?.tier, next?.again?.change]).toEqual(['infer', 2, 'change 2']);
   });
