@@ -82,6 +82,31 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
     },
   );
 
+  it.for([
+    ['all of them need', ['a', 'b', 'c', 'd']],
+    ['only one of them needs', ['c']],
+  ] as const)('a login of claude that expires under four agents is refreshed once when %s it', async ([, active], { expect }) => {
+    const tasks = ['a', 'b', 'c', 'd'];
+    const files = { 'tasks.md': tasks.map((id) => `- [ ] Write ${id} (id: ${id})\n`).join('') };
+    await using machine = await isolatedMachine({ uid: NOBODY, files, logins: { claude: VALID } });
+    const { model } = machine;
+    const gate = (task?: string) => join(machine.home, '..', `go-${task}`);
+    model.logins.beforeAnswer = slowly;
+    model.script = (request) =>
+      inOrder({ run: `until [ -e ${gate(taskOf(request))} ]; do sleep 0.1; done; echo x > ${taskOf(request)}.txt` })(request);
+    const ended = machine.run('skein run tasks.md --check true --max-agents 4 --max-attempts 1 --agent claude'.split(' '));
+    await vi.waitUntil(() => new Set(model.requests.map(taskOf)).size === tasks.length, { timeout: 120_000 });
+    writeFileSync(pathOf(machine, 'claude'), loginFile('claude', EXPIRED)[1]);
+    model.logins.generationMin = 1;
+    for (const task of active) writeFileSync(gate(task), '');
+    await vi.waitUntil(() => model.logins.redemptions.length > 0, { timeout: 60_000 });
+    for (const task of tasks) writeFileSync(gate(task), '');
+
+    const { code, stdout, stderr } = await ended;
+    expect(code, stdout + stderr).toBe(0);
+    expect(model.logins.redemptions).toEqual(['rt-claude-0 ok']);
+  });
+
   it('a run that is stopped while codex waits for its new token keeps that token', async ({ expect }) => {
     await using machine = await isolatedMachine({ files: FILES, logins: { codex: EXPIRED } });
     machine.model.script = inOrder({ hang: true });

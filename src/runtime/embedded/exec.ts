@@ -35,6 +35,8 @@ export interface Sandbox {
    * real ones. Writes to the other real subdirectories are discarded. Only the Linux backends support this.
    */
   readonly privateState?: string;
+  /** Logins beside `preserved` paths that only one sandboxed program at a time may refresh when they expire. */
+  readonly gatedLogins?: readonly GatedLogin[];
   /**
    * An extra file that only the program sees. It is placed under one of the `preserved` paths, and is omitted if the sandbox
    * cannot make that path writable.
@@ -237,3 +239,14 @@ export const direct: Exec = (argv, options) =>
     );
     child.once('close', (code, signal) => finish(code, signal, ''));
   });
+
+/** A login whose refresh the program guards with a lock directory of its own. */
+export interface GatedLogin {
+  readonly file: string;
+  /** The name of the program's lock, in the directory of `file`. */
+  readonly programLock: string;
+  /** The path of the lock that all sandboxes with this login share. */
+  readonly sharedLock: string;
+  /** Whether the caller has acquired `sharedLock` for this program. */
+  readonly holdsSharedLock: boolean;
+}

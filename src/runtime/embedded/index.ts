@@ -197,6 +197,7 @@ export {
 } from './store/pruning/prune-record.ts';
 export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/history/journal.ts';
 export type { CacheLayer } from './exec.ts';
+export { tryLock } from './directory-lock.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './supervisor/login-copies.ts';

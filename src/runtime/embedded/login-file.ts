@@ -3,7 +3,7 @@
  * account. A sandboxed agent works on a copy of the user's file, and either side may refresh a login. A refresh token can be
  * redeemed only once, so the login survives only if the newest token is kept.
  */
-type Entries = Readonly<Record<string, unknown>>;
+export type Entries = Readonly<Record<string, unknown>>;
 
 const REFRESH_TOKEN = /^refresh(?:_?token)?$/i;
 const EXPIRY = /^(?:expires|expiresAt|expiry_date)$/;

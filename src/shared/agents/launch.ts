@@ -35,7 +35,7 @@ import type { AgentActivityDependencies, Briefing } from './activity-dependencie
 import { reproductionPrompt } from './reproduction-prompt.ts';
 import { presetCommand } from './presets/preset-command.ts';
 import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
-import { resolveStatePath, preparePrivateState, prepareState } from './state-folders.ts';
+import { resolveStatePath, type PreparedState, preparePrivateState, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
 // The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
@@ -57,6 +57,7 @@ export interface Launch {
   readonly account: { readonly settings: readonly string[]; readonly hasVariables: boolean };
   /** The files that store the agent's subscription logins. */
   readonly logins: readonly string[];
+  readonly lockedLogins: PreparedState['lockedLogins'];
   /** Read-only folders whose login files the agent may still refresh. */
   readonly loginFolders: readonly LoginFolder[];
   /** Where to find the session log in which the program records its token usage while it runs, or null if it writes none. */
@@ -166,7 +167,7 @@ export async function prepareLaunch(
     settings: [...agent.argv, ...[...agent.passEnv, ...settings].map((name) => `${name}=${baseEnv[name] ?? ''}`)],
     hasVariables: agent.passEnv.some((name) => (baseEnv[name] ?? '') !== ''),
   };
-  const common = { env, sandbox, account, logins, loginFolders, journal: null };
+  const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal: null };
 
   return (isResuming) => {
     if (agent.kind === 'model')

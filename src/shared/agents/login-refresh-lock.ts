@@ -1,14 +1,14 @@
 /**
  * A lock that lets one agent refresh an expired login before the others start. Agents that start together would otherwise all
  * redeem the same single-use refresh token, and Codex and OpenCode do not guard against that. The lock is a directory in the
- * user's cache, so it also works across runs.
+ * user's cache, so it also works across runs. Agents that are already running take the same lock through `RefreshGate`.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync, rmSync, utimesSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { tryLock } from '../../runtime/embedded/directory-lock.ts';
 import { dueTokens, parseEntries } from '../../runtime/embedded/login-file.ts';
-import { entryAt } from '../../runtime/embedded/paths.ts';
 import { cacheHome } from '../../runtime/embedded/places.ts';
 
 export interface RefreshLock {
@@ -25,7 +25,6 @@ export interface RefreshLock {
 
 const POLL_MS = 100;
 const LOCK_MS_MAX = 60_000; // a program refreshes within seconds of its start
-const STALE_MS = 10_000; // the holder updates the directory's mtime on every poll
 const STOP_DELAY_MS_MAX = 5_000;
 
 /**
@@ -42,7 +41,7 @@ export async function acquireRefreshLock(
   signal: AbortSignal,
   cache: string = cacheHome(),
 ): Promise<RefreshLock | null> {
-  const lock = join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
+  const lock = refreshLockPath(files, cache);
   const expiredTokens = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
   while (!signal.aborted && expiredTokens().length > 0) {
     if (tryLock(lock)) return holdLock(lock, expiredTokens);
@@ -50,6 +49,10 @@ export async function acquireRefreshLock(
     await sleep(POLL_MS);
   }
   return null;
+}
+
+export function refreshLockPath(files: readonly string[], cache: string = cacheHome()): string {
+  return join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
 }
 
 /**
@@ -101,17 +104,5 @@ function tokensDueForRefresh(file: string): string[] {
     return dueTokens(parseEntries(readFileSync(file, 'utf8')) ?? {}, Date.now());
   } catch {
     return []; // the file is missing or unreadable, so there is no such login
-  }
-}
-
-function tryLock(path: string): boolean {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > STALE_MS) rmSync(path, { recursive: true, force: true });
-  try {
-    mkdirSync(path);
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    return false;
   }
 }

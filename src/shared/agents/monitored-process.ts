@@ -14,7 +14,7 @@ import { followJournal } from './journal.ts';
 import type { Launch } from './launch.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
-import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock } from './login-refresh-lock.ts';
+import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock, refreshLockPath } from './login-refresh-lock.ts';
 import { followLogins, type LoginLayers } from './undeclared-logins.ts';
 import { outputTraits } from './output-formats.ts';
 import { UsageReports } from './usage-reports.ts';
@@ -54,7 +54,13 @@ export async function runMonitored(
   let loginOverlays: LoginLayers | null = null;
   try {
     loginOverlays = await followLogins(launch.loginFolders);
-    const sandbox = loginOverlays === null ? launch.sandbox : { ...launch.sandbox, caches: loginOverlays.caches };
+    const shared = { sharedLock: refreshLockPath(launch.logins), holdsSharedLock: refreshLock !== null };
+    const gatedLogins = launch.lockedLogins.map(({ file, programLock }) => ({ file, programLock, ...shared }));
+    const sandbox = {
+      ...launch.sandbox,
+      ...(gatedLogins.length === 0 ? {} : { gatedLogins }),
+      ...(loginOverlays === null ? {} : { caches: loginOverlays.caches }),
+    };
     return await monitor({ ...launch, sandbox }, payload, io, dependencies, refreshLock);
   } finally {
     loginOverlays?.close();

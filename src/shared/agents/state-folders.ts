@@ -24,6 +24,8 @@ export interface PreparedState {
   readonly preserved: readonly string[];
   /** The login files, which may not exist yet. */
   readonly logins: readonly string[];
+  /** The login files that the program refreshes under a lock, with the name of that lock. */
+  readonly lockedLogins: readonly { readonly file: string; readonly programLock: string }[];
   /**
    * The environment variables that selected the folders, such as `CODEX_HOME`. Their values are made absolute because the agent
    * runs in another directory.
@@ -100,6 +102,7 @@ export async function prepareState(
         // then preserved too, so that the agent cannot change it.
         preserved: [...new Set([...names.map((name) => join(path, name)), ...(contains(repository) ? [repository] : [])])],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
+        programLock: folder.refreshLock,
         env: variable === undefined ? [] : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
       };
     }),
@@ -111,6 +114,9 @@ export async function prepareState(
   return {
     writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
     logins: folders.flatMap(({ logins }) => logins),
+    lockedLogins: folders.flatMap(({ logins, programLock }) =>
+      programLock === undefined ? [] : logins.map((file) => ({ file, programLock })),
+    ),
     preserved: folders.flatMap(({ preserved }) => preserved),
     env: Object.fromEntries(folders.flatMap((folder) => folder.env)),
   };

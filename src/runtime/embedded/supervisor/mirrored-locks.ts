@@ -3,23 +3,20 @@
  * that is a subdirectory: the process that creates it holds the lock, and updates its mtime as a heartbeat. While a lock is held
  * on one side, this class creates a directory of the same name (a mirror) on the other side, which blocks the programs there.
  */
-import { lstatSync, lutimesSync, mkdirSync, rmdirSync } from 'node:fs';
+import { lutimesSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { type DirectoryLock, lockAt } from '../directory-lock.ts';
 
 /** No agent CLI waits longer than this for a lock whose heartbeat has stopped. */
 const STALE_MS = 60_000;
-
-interface Lock {
-  /** Changes when the directory is recreated, even if its inode number is reused. */
-  readonly identity: string;
-  readonly touched: Date;
-}
 
 export class MirroredLocks {
   readonly #real: string;
   readonly #view: string;
   /** The identities of the mirrors that this object created, by path. They distinguish a mirror from a real lock. */
   readonly #mirrors = new Map<string, string>();
+  /** The mirrors in the view that stay although nobody holds the real lock. */
+  readonly #blocked = new Set<string>();
 
   constructor(real: string, view: string) {
     this.#real = real;
@@ -41,10 +38,24 @@ export class MirroredLocks {
       ] as const) {
         const lock = lockAt(path);
         if (lock === null || this.#isMirror(path)) released.push(other);
-        else this.#mirror(lock, other, other === real);
+        else if (!this.#blocked.has(other)) this.#mirror(lock, other, other === real);
       }
     }
-    return () => released.forEach((path) => this.#remove(path));
+    return () => released.filter((path) => !this.#blocked.has(path)).forEach((path) => this.#remove(path));
+  }
+
+  /** Keeps the program from taking a lock. Returns false if it holds the lock now. Repeat the call as a heartbeat. */
+  block(name: string): boolean {
+    const path = join(this.#view, name);
+    // Whole seconds, because each change of the mtime triggers another synchronization.
+    this.#mirror({ touched: new Date(Math.floor(Date.now() / 1000) * 1000) }, path, false);
+    if (this.#isMirror(path)) this.#blocked.add(path);
+    return this.#isMirror(path);
+  }
+
+  /** Turns a blocked lock into an ordinary mirror, which `take` releases. */
+  unblock(name: string): void {
+    this.#blocked.delete(join(this.#view, name));
   }
 
   /** Removes all mirrors. Call it when the program has ended, even if it still held a lock. */
@@ -56,7 +67,7 @@ export class MirroredLocks {
    * Creates a lock's mirror at `path`, and copies the heartbeat to it. `isReal` is true if `path` is in the real directory, where
    * a stale lock is replaced.
    */
-  #mirror({ touched }: Lock, path: string, isReal: boolean): void {
+  #mirror({ touched }: Pick<DirectoryLock, 'touched'>, path: string, isReal: boolean): void {
     try {
       if (!this.#isMirror(path)) {
         const isStale = (time: Date): boolean => Date.now() - time.getTime() > STALE_MS;
@@ -82,14 +93,5 @@ export class MirroredLocks {
       // A program has taken the lock over.
     }
     this.#mirrors.delete(path);
-  }
-}
-
-function lockAt(path: string): Lock | null {
-  try {
-    const entry = lstatSync(path, { bigint: true });
-    return entry.isDirectory() ? { identity: `${entry.ino}:${entry.birthtimeNs}`, touched: entry.mtime } : null;
-  } catch {
-    return null;
   }
 }

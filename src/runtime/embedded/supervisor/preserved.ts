@@ -13,7 +13,7 @@
 import * as fs from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { Sandbox } from '../exec.ts';
-import { entryAt, namesIn, removeAll, within } from '../paths.ts';
+import { entryAt, namesIn, realPath, removeAll, within } from '../paths.ts';
 import { recordCopies } from './login-copies.ts';
 import type { RequestedMount } from './mount-plan.ts';
 import { collectErrors, StateView } from './state-view.ts';
@@ -53,8 +53,10 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
         mounts.push({ kind: 'writable', path, source });
       }
     }
-    for (const [path, names] of guarded)
-      views.push(new StateView(path, join(viewRoot, String(views.length)), names, join(privateState ?? '/', path)));
+    for (const [path, names] of guarded) {
+      const gated = sandbox.gatedLogins?.filter(({ file }) => realPath(dirname(file)) === path);
+      views.push(new StateView(path, join(viewRoot, String(views.length)), names, join(privateState ?? '/', path), gated));
+    }
     mounts.push(...views.map(({ real, view }): RequestedMount => ({ kind: 'writable', path: real, source: view })));
     for (const view of views)
       for (const source of view.populate()) {

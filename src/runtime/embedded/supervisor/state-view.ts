@@ -13,9 +13,11 @@
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import type { GatedLogin } from '../exec.ts';
 import { containsLogin, isSame, LoginMerge, parseEntries } from '../login-file.ts';
 import { entryAt, namesIn, realPath } from '../paths.ts';
 import { MirroredLocks } from './mirrored-locks.ts';
+import { RefreshGate } from './refresh-gate.ts';
 
 /** The name prefix of the temporary files with which `replace` writes atomically. */
 const INCOMING = '.skein-incoming-';
@@ -52,14 +54,23 @@ export class StateView {
   readonly #loginLinkTargets = new Map<string, string>();
   /** Makes a lock that is held on one side also block the other side. */
   readonly #locks: MirroredLocks;
+  /** By the name of the login file. */
+  readonly #gates: ReadonlyMap<string, RefreshGate>;
   readonly #watchers: { close(): void }[] = [];
 
-  constructor(real: string, view: string, guarded: ReadonlySet<string>, history: string = real) {
+  constructor(
+    real: string,
+    view: string,
+    guarded: ReadonlySet<string>,
+    history: string = real,
+    gated: readonly GatedLogin[] = [],
+  ) {
     this.#history = history;
     this.real = real;
     this.view = view;
     this.#guarded = guarded;
     this.#locks = new MirroredLocks(real, view);
+    this.#gates = new Map(gated.map((login) => [basename(login.file), new RefreshGate(login, this.#locks)]));
   }
 
   /** Fills the view, and returns the real paths to mount into it. */
@@ -137,6 +148,7 @@ export class StateView {
     for (const watcher of this.#watchers.splice(0)) watcher.close();
     const problems = this.#sync(true);
     this.#locks.close();
+    for (const gate of this.#gates.values()) collectErrors(() => gate.endTurn());
     return problems;
   }
 
@@ -145,6 +157,8 @@ export class StateView {
    * saved too. Returns the error messages.
    */
   #sync(isFinal: boolean): string[] {
+    const afterSync: (() => void)[] = [];
+    for (const gate of this.#gates.values()) collectErrors(() => afterSync.push(gate.advance()));
     // Mirror each held lock to the other side. `release` removes the mirrors of locks that are no longer held, so it is called
     // only after the files are synchronized. Locks on guarded files are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
@@ -167,6 +181,7 @@ export class StateView {
           copyOrLink(view, real);
       }),
     );
+    for (const finish of afterSync) collectErrors(finish);
     release();
     return problems;
   }
@@ -207,6 +222,7 @@ export class StateView {
     const login = this.#logins.get(name) ?? new LoginMerge();
     this.#logins.set(name, login);
     const merged = login.merge(contents.real, contents.view ?? {});
+    this.#gates.get(name)?.announce(merged);
     const saved = { ...versions };
     for (const side of ['real', 'view'] as const) {
       if (isSame(contents[side], merged)) continue;

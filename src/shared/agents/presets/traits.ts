@@ -138,6 +138,8 @@ export interface StateFolder {
   readonly sessions?: string;
   /** File that exists after a login. */
   readonly login?: string;
+  /** The lock directory that the program creates in order to refresh its login, and for nothing else. */
+  readonly refreshLock?: string;
   /**
    * Entries that are preserved as the user left them: an agent's changes to them are discarded. They are the files and
    * subfolders, such as hooks, that the program would execute or obey the next time that the user starts it. `.` is the whole

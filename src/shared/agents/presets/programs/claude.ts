@@ -65,6 +65,7 @@ export const claude: PresetTraits = {
       paths: ['$CLAUDE_CONFIG_DIR', '~/.claude'],
       sessions: 'projects',
       login: '.credentials.json',
+      refreshLock: '.oauth_refresh.lock',
       preserved: [
         'settings.json',
         'settings.local.json',

@@ -1,0 +1,120 @@
+// The tests are synchronous and use a fake clock, so a view synchronizes only in `poll`, and the order of events is exact.
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { tryLock } from '../directory-lock.ts';
+import { collectErrors, StateView } from './state-view.ts';
+
+const HOUR_MS = 3_600_000;
+const poll = (times = 1) => vi.advanceTimersByTime(250 * times);
+const lock = (view: string) => collectErrors(() => fs.mkdirSync(join(view, 'refresh.lock'))).length === 0;
+const unlock = (view: string) => fs.rmdirSync(join(view, 'refresh.lock'));
+const token = (view: string) => JSON.parse(fs.readFileSync(join(view, 'auth.json'), 'utf8')).account.refreshToken;
+
+function save(directory: string, refreshToken: string, validMs: number) {
+  fs.writeFileSync(join(directory, 'next'), JSON.stringify({ account: { refreshToken, expiresAt: Date.now() + validMs } }));
+  fs.renameSync(join(directory, 'next'), join(directory, 'auth.json'));
+}
+
+/** All programs try to lock between two synchronizations. Returns those that succeeded, and releases their locks. */
+function contend(views: string[]) {
+  const winners = views.filter(lock);
+  winners.forEach(unlock);
+  return winners;
+}
+
+function machine(validMs: number) {
+  // The fake clock starts in the past, so that a new directory's mtime never looks stale.
+  vi.useFakeTimers({ now: Date.now() - HOUR_MS, toFake: ['setInterval', 'clearInterval', 'Date', 'performance'] });
+  const top = fs.mkdtempSync(join(tmpdir(), 'skein-gate-'));
+  const real = join(top, 'real');
+  const sharedLock = join(top, 'shared');
+  const agents: StateView[] = [];
+  fs.mkdirSync(real);
+  save(real, 'old', validMs);
+  onTestFinished(() => {
+    for (const agent of agents) agent.close();
+    vi.useRealTimers();
+    fs.rmSync(top, { recursive: true });
+  });
+  const start = (holdsSharedLock = false) => {
+    const login = { file: join(real, 'auth.json'), programLock: 'refresh.lock', sharedLock, holdsSharedLock };
+    const agent = new StateView(real, join(top, String(agents.length)), new Set(), real, [login]);
+    agent.populate();
+    agent.follow();
+    agents.push(agent);
+    return agent.view;
+  };
+  return { real, sharedLock, agents, start };
+}
+
+test('of agents that see an expiry at the same moment, at most one gets the lock, and each has a turn', () => {
+  const { real, start } = machine(HOUR_MS);
+  const views = [start(), start(), start()];
+  save(real, 'old', 0);
+  const rounds = Array.from({ length: 30 }, () => {
+    poll();
+    return contend(views);
+  });
+  expect(Math.max(...rounds.map((winners) => winners.length))).toBe(1);
+  expect(new Set(rounds.flat())).toEqual(new Set(views));
+});
+
+test('the gate closes before the clock makes a refresh due', () => {
+  const { start } = machine(6 * 60_000 + 500);
+  const views = [start(), start()];
+  expect(contend(views)).toEqual(views);
+  poll(3);
+  expect(contend(views)).toHaveLength(1);
+});
+
+test('a slow refresh keeps its turn, and the next agent gets the lock only with the new token', () => {
+  const { sharedLock, start } = machine(0);
+  const first = start();
+  const second = start();
+  poll();
+  expect(lock(first)).toBe(true);
+  for (let round = 0; round < 60; round += 1) {
+    expect(lock(second)).toBe(false);
+    poll();
+    expect(tryLock(sharedLock)).toBe(false);
+  }
+  save(first, 'new', HOUR_MS);
+  unlock(first);
+  poll();
+  expect(lock(second)).toBe(true);
+  expect(token(second)).toBe('new');
+});
+
+test('an agent that starts with the shared lock is the only one that can refresh', () => {
+  const { sharedLock, start } = machine(0);
+  const running = start();
+  expect(tryLock(sharedLock)).toBe(true);
+  const starting = start(true);
+  poll(8);
+  expect(contend([running, starting])).toEqual([starting]);
+});
+
+test("idle agents do not block the user's session, and wait while it refreshes", () => {
+  const { real, start } = machine(0);
+  const views = [start(), start()];
+  poll(2);
+  expect(lock(real)).toBe(true);
+  for (let round = 0; round < 12; round += 1) {
+    poll();
+    expect(contend(views)).toEqual([]);
+  }
+});
+
+test('an agent that is killed during its turn passes the turn on', () => {
+  const { agents, start } = machine(0);
+  const first = start();
+  const second = start();
+  poll();
+  expect(lock(first)).toBe(true);
+  poll();
+  agents.shift()!.close();
+  poll();
+  expect(lock(second)).toBe(true);
+});
