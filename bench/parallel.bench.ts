@@ -1,0 +1,128 @@
+/**
+ * How many published features that touch the same files Skein gets onto one branch, beside plain `git merge`.
+ *
+ * - SKEIN_PARALLEL_SET: the folder with CooperBench's lists (see parallel/feature-lists.ts).
+ * - SKEIN_PARALLEL_RESOLVER: the model, as a shell line. It starts in the checkout, with Skein's prompt on stdin, and with only
+ *   PATH and HOME. The pairs do not need it.
+ * - SKEIN_PARALLEL_ONLY: `pairs`, `lists`, or the start of a result's name, such as `lists-task2956`.
+ * - SKEIN_PARALLEL_RESULTS: where results are kept, by default the folder's `results`. They are not computed again, so remove
+ *   them after changing Skein.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join, resolve } from 'node:path';
+import { compiled } from '../tools/bench/command.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
+import { type FeatureList, readFeatureLists } from './parallel/feature-lists.ts';
+import { type Branch, integrate, type Integration } from './parallel/integrate.ts';
+
+const SEED = 'bench/parallel';
+const PAIRS = 60;
+/** A third list is drawn. */
+const FIXED_LISTS = new Set(['task2956', 'task1465']);
+
+export default async function parallelBench(): Promise<readonly Measurement[]> {
+  const { SKEIN_PARALLEL_SET: set, SKEIN_PARALLEL_RESOLVER: resolver, SKEIN_PARALLEL_ONLY: only = '' } = process.env;
+  if (set === undefined) throw new Error("set SKEIN_PARALLEL_SET to CooperBench's lists: see bench/parallel/feature-lists.ts");
+  const all = readFeatureLists(resolve(set));
+  const isSelected = ({ name }: FeatureList): boolean => name.startsWith(only);
+  const pairs = draw(all.flatMap(allPairs), PAIRS).filter(isSelected);
+  const isFixed = ({ name }: FeatureList): boolean => FIXED_LISTS.has(name);
+  const others = all.filter((list) => !isFixed(list));
+  const lists = [...all.filter(isFixed), ...draw(others, 1)]
+    .map((list) => ({ ...list, name: `lists-${list.name}` }))
+    .filter(isSelected);
+  if (pairs.length + lists.length === 0) throw new Error(`SKEIN_PARALLEL_ONLY=${only} selects nothing: use pairs or lists`);
+  if (lists.length > 0 && resolver === undefined) throw new Error('set SKEIN_PARALLEL_RESOLVER, or SKEIN_PARALLEL_ONLY=pairs');
+
+  const program = compiled();
+  const folder = resolve(process.env.SKEIN_PARALLEL_RESULTS ?? join(set, 'results'));
+  mkdirSync(folder, { recursive: true });
+  const integrateAll = async (
+    work: readonly FeatureList[],
+    model: string | null,
+    concurrency: number,
+  ): Promise<Integration[]> => {
+    const results: Integration[] = [];
+    const waiting = work.values();
+    const worker = async (): Promise<void> => {
+      for (const list of waiting) {
+        const file = join(folder, `${list.name}.json`);
+        if (!existsSync(file)) writeFileSync(file, JSON.stringify(await integrate(program, list, model)));
+        const result = JSON.parse(readFileSync(file, 'utf8')) as Integration;
+        const { ready, failing } = result.skein;
+        console.log(`${list.name}: ${ready.length} ready, ${failing.length} failing, ${result.furtherCalls} further calls`);
+        results.push(result);
+      }
+    };
+    await Promise.all(Array.from({ length: concurrency }, worker));
+    return results;
+  };
+  return [
+    ...(pairs.length === 0 ? [] : measurePairs(await integrateAll(pairs, null, availableParallelism()))),
+    // A list mostly waits for the model, so all run at once.
+    ...(lists.length === 0 ? [] : measureLists(await integrateAll(lists, resolver ?? null, lists.length))),
+  ];
+}
+
+function allPairs(list: FeatureList): FeatureList[] {
+  return list.features.flatMap((first, index) =>
+    list.features
+      .slice(index + 1)
+      .map((second) => ({ ...list, name: `pairs-${list.name}-${first}-${second}`, features: [first, second] })),
+  );
+}
+
+function draw(lists: readonly FeatureList[], count: number): FeatureList[] {
+  const rank = ({ name }: FeatureList): number => createHash('sha256').update(`${SEED}/${name}`).digest().readUInt32BE();
+  return lists.toSorted((a, b) => rank(a) - rank(b)).slice(0, count);
+}
+
+function measurePairs(results: readonly Integration[]): Measurement[] {
+  const isFinished = ({ ready, failing }: Branch): boolean => ready.length === 2 && failing.length === 0;
+  const percent = (counts: (result: Integration) => boolean): number => (100 * results.filter(counts).length) / results.length;
+  return [
+    {
+      name: `Pairs that finish with no further agent call, of ${results.length}`,
+      unit: '%',
+      better: 'higher',
+      samples: [percent(({ skein, furtherCalls }) => isFinished(skein) && furtherCalls === 0)],
+      baseline: { name: 'git merge', samples: [percent(({ git }) => isFinished(git))] },
+      target: { value: 40 },
+    },
+    measureFailing('Pairs', results),
+  ];
+}
+
+function measureLists(results: readonly Integration[]): Measurement[] {
+  const tasks = results.flatMap((result) => result.tasks);
+  const percentReady = (side: 'skein' | 'git'): number =>
+    (100 * results.flatMap((result) => result[side].ready).length) / tasks.length;
+  const resolutions = tasks.map(({ attempts }) => attempts.filter((attempt) => 'resolves' in attempt).length);
+  const restarts = tasks.flatMap(({ attempts }) => attempts.slice(1).filter((attempt) => !('resolves' in attempt)));
+  return [
+    {
+      name: `Lists: ready features, of ${tasks.length}`,
+      unit: '%',
+      better: 'higher',
+      samples: [percentReady('skein')],
+      baseline: { name: 'git merge', samples: [percentReady('git')] },
+      target: { value: 90 },
+    },
+    measureFailing('Lists', results),
+    { name: 'Lists: calls of the model', unit: '', samples: [results.reduce((sum, { furtherCalls }) => sum + furtherCalls, 0)] },
+    { name: 'Lists: most resolutions of one feature', unit: '', samples: [Math.max(...resolutions)], target: { value: 1 } },
+    { name: 'Lists: restarts', unit: '', samples: [restarts.length], target: { value: 0 } },
+  ];
+}
+
+function measureFailing(part: string, results: readonly Integration[]): Measurement {
+  return {
+    name: `${part}: ready features that fail their published tests`,
+    unit: '',
+    samples: [results.flatMap(({ skein }) => skein.failing).length],
+    baseline: { name: 'git merge', samples: [results.flatMap(({ git }) => git.failing).length] },
+    target: { value: 0 },
+  };
+}
