@@ -43,7 +43,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,merges,pull-request-rewrites,pull-requests,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
   'test/features/run/checks/{activities,changes,cli-projects,dependencies,private-copies,strength}.test.ts',
-  'test/features/run/evidence/{candidates,reproduction,requirements}.test.ts',
+  'test/features/run/evidence/{candidates,reproduction,requirements,revisions}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',
   'test/features/run/routing/{added-tasks,machines}.test.ts',

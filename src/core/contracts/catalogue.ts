@@ -223,6 +223,8 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
   'c158105caf527cab51c9f625c6891d6971de0c4d0a250dabba25082be62147a4', // work.intent.reply.v1, minor 0, of 0.5.0
   '82b763166bd9a7f6040c2b4dfe4ae7966e98c21203e44a7fafe761b16016f1eb', // work.intent.resume.v1, minor 2, of 0.5.0
+  'd21bcbde61c84f103827ba04eeb15309702745b74b1a0ef7b9f78383eaacd140', // work.intent.run.v1, minor 3, of 0.5.0
+  '3f231b52e64308f8161b157e76e50fd5de24037017ad487a2533c817cbff1c88', // work.event.task-found.v1, minor 2, of 0.5.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

@@ -137,7 +137,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         scoped,
         payload.agent.only === null ? [] : payload.agent.argv,
       );
-      const limited = payload.isCorrection ? hidingGitObjects(payload.repository, confined) : confined;
+      const limited = payload.isCorrection || payload.isRevision ? hidingGitObjects(payload.repository, confined) : confined;
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
       return usingCheckout(payload.workspace, async () => agent(await withRevertsMarked(payload, io.signal), limited));
     },

@@ -167,3 +167,4 @@ export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/rea
 export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';
 export { agentsOnPath } from '../../shared/agents/index.ts';
+export { isPerson } from './agents/core/revisions.ts';

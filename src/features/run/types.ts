@@ -246,6 +246,8 @@ export interface RunRequest {
     readonly inherited?: work.Inherited | undefined;
     /** @internal Whether it answers a reply to work that an earlier run has committed. */
     readonly isFollowUp?: boolean;
+    /** @internal Whether its text ends with a person's reply. */
+    readonly hasReply?: boolean;
     /** @internal That work, together with which its change is judged. */
     readonly continues?: Omit<work.EarlierWork, 'task'> | undefined;
   })[];

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { NonRetryableError } from '../../features/flow/index.ts';
-import { type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
+import { isPerson, type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { findInherited } from './decisions.ts';
@@ -178,7 +178,9 @@ async function startRun(
   const isLaterRound = isFollowUp || mergesInto !== undefined || state.work !== undefined;
   const forkPoint = isLaterRound ? await remote.mergeBase(from!, base.commit) : null;
   const continues = forkPoint === null ? undefined : { ...state.work?.earlier, commit: from!, base: forkPoint };
-  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp, continues }];
+  const lastReply = state.earlier.findLast((remark) => remark.id !== undefined);
+  const hasReply = lastReply !== undefined && isPerson(lastReply.by);
+  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp, hasReply, continues }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
   await call.save(state, notes);

@@ -44,6 +44,7 @@ const givenTask = is.shape({
   attributes: is.object,
   inherited: is.object,
   isFollowUp: is.boolean,
+  hasReply: is.boolean,
   continues: is.object,
 });
 const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));

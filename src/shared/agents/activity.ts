@@ -249,7 +249,7 @@ function loginRemedy(
 
 /**
  * Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. The name for a reproduction is
- * `<task>.reproduction`, and for its correction `<task>.correction`. This uses no tokens.
+ * `<task>.reproduction`, for its correction `<task>.correction`, and for its revision `<task>.revision`. This uses no tokens.
  */
 async function applyRecording(
   payload: work.AgentPayload,
@@ -258,7 +258,8 @@ async function applyRecording(
   temp: string,
 ): Promise<AgentOutcome> {
   const directory = payload.agent.argv[1] ?? '';
-  const suffix = payload.isCorrection ? '.correction' : payload.role === 'reproduction' ? '.reproduction' : '';
+  const rework = payload.isRevision ? '.revision' : payload.isCorrection ? '.correction' : null;
+  const suffix = rework ?? (payload.role === 'reproduction' ? '.reproduction' : '');
   const name = payload.task.id.replaceAll(/[^\w.-]/g, '-') + suffix;
   const attempt = payload.failures.length + 1;
   const noUsage = { cost: 0, tokens: null, session: null } as const;
@@ -281,7 +282,7 @@ async function applyRecording(
   }
   const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
   // An author need not correct anything.
-  return { ...noUsage, exitCode: payload.isCorrection ? 0 : 1, ended: 'exit', durationMs: 0, tail, output: null };
+  return { ...noUsage, exitCode: rework === null ? 1 : 0, ended: 'exit', durationMs: 0, tail, output: null };
 }
 
 /**

@@ -108,9 +108,9 @@ export function promptText(
   return parts.join('\n\n');
 }
 
-/** Returns the paragraph that names the repository's checks, or nothing if it has none. */
+/** Returns the paragraph that names the checks, as `withRunnableChecks` words them, or nothing if there are none. */
 export function checksText({ checks = [], checksOmitted = 0 }: Pick<work.AgentPayload, 'checks' | 'checksOmitted'>): string[] {
-  const lines = checks.map(({ command, directory }) => (directory === '' ? command : `${command}   (in ${directory})`));
+  const lines = checks.map(({ command }) => command);
   if (checksOmitted > 0) lines.push(`and ${checksOmitted} more`);
   return lines.length === 0 ? [] : [`The checks of this repository, run from its top:\n${lines.join('\n')}`];
 }

@@ -32,6 +32,7 @@ import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/acce
 import { parseModelArgv, modelAgentCommand, installationPaths } from './model/model-config.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentActivityDependencies, Briefing } from './activity-dependencies.ts';
+import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
 import { presetCommand } from './presets/preset-command.ts';
 import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
@@ -82,7 +83,13 @@ export async function prepareLaunch(
   const readFlag = agent.kind === 'preset' ? preset?.readFlag : undefined;
   const ability = agent.kind === 'model' ? 'text' : readFlag === undefined ? 'any' : 'inline';
   const attached = await copyAttachments(payload.attachments, attachments, ability);
-  const fullValues = commandValues(payload, dependencies, scratch, memoriesText(memory.memories), attached.text);
+  const fullValues = commandValues(
+    withRunnableChecks(payload),
+    dependencies,
+    scratch,
+    memoriesText(memory.memories),
+    attached.text,
+  );
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;

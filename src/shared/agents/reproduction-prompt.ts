@@ -23,22 +23,31 @@ If the task changes no behaviour that a test can observe, as a refactoring or a 
 
 const CORRECTION = `The files have a reproduction of the task below, which ${REPRODUCTION_MANIFEST} describes if it exists. Another agent has attempted the task without seeing those tests. Its change passes the repository's checks, but fails them as shown below. You cannot see that change, and must not look for it.
 
-Either the change is wrong, or a test has a mistake, such as a misspelt name, a wrong import or faulty set-up.
+Either the change is wrong, or a test has a mistake, such as a misspelt name, a wrong import, a missing helper or faulty set-up.
 
 - If the tests demand what the task asks for, change nothing, and say so. That is the usual case.
 - Otherwise correct the mistake, and nothing else. The tests must still fail now, without any change to the code. Do not commit.
 - If you drop a test or change an expected value, a person has to decide, so say why.`;
+
+const REVISION = `The files have a reproduction of the task below, which ${REPRODUCTION_MANIFEST} describes if it exists. A person has replied since it was written. Revise the tests so that they demand what the task and the conversation now ask for. Another agent does the task. Your files have none of its work, committed or not, and you must not look for it.
+
+- Change or remove what a reply contradicts, and add tests for what a reply adds. Keep every other test.
+- If the replies change nothing that the tests demand, change nothing, and say so.
+- Assert only what the task or a person states or clearly implies. Every correct solution must pass.
+- Edit only tests, and run them: they must still fail now, because the task is not done. Do not commit.
+- Keep "command", "expect" and "requirements" in ${REPRODUCTION_MANIFEST} true of the revised tests.`;
 
 /**
  * `failure` says why the agent's earlier reproduction was not usable, or is ''. For a correction, it is how the reproduction fails
  * with a change. `continues` means that the agent was interrupted.
  */
 export function reproductionPrompt(
-  payload: Pick<work.AgentPayload, 'task' | 'checks' | 'checksOmitted' | 'continues' | 'isCorrection'>,
+  payload: Pick<work.AgentPayload, 'task' | 'checks' | 'checksOmitted' | 'continues' | 'isCorrection' | 'isRevision'>,
   failure: string,
 ): string {
-  const { task, continues, isCorrection, ...checks } = payload;
-  const parts = [isCorrection ? CORRECTION : INSTRUCTIONS, ...checksText(checks), `Task ${task.id}: ${taskText(task)}`];
+  const { task, continues, isCorrection, isRevision, ...checks } = payload;
+  const instructions = isRevision ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
+  const parts = [instructions, ...checksText(checks), `Task ${task.id}: ${taskText(task)}`];
   parts.push(...directoryText(task));
   if (failure !== '')
     parts.push(isCorrection ? failure : `Your earlier tests are in the files, but were not usable:\n\n${failure}`);

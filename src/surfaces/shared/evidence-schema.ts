@@ -76,6 +76,17 @@ export const EvidenceJson = Type.Object(
               'What the author changed after seeing the tests fail with a change. Any of the `concerns` holds the change.',
               Type.Optional(Type.Object({ diff: Text, concerns: Type.Array(Text) }, closed)),
             ),
+            renamed: described(
+              'The files that were committed as `path` because `from` was taken, with the identifiers that changed too.',
+              Type.Optional(
+                Type.Array(
+                  Type.Object(
+                    { from: Text, path: Text, names: Type.Array(Type.Object({ from: Text, to: Text }, closed)) },
+                    closed,
+                  ),
+                ),
+              ),
+            ),
             notRunByChecks: described(
               'The files that were added to the change, if no check reports their tests.',
               Type.Optional(Type.Array(Text)),

@@ -76,6 +76,10 @@ const Attempt = Type.Object(
       "Present if the reproduction's author was shown how it fails with a change, and could correct it.",
       Type.Optional(Type.Boolean()),
     ),
+    revision: described(
+      "Present if the reproduction's author was asked to revise it after a reply.",
+      Type.Optional(Type.Boolean()),
+    ),
     candidate: described('Present if the attempt is one of several candidates for its task.', Type.Optional(Type.Literal(true))),
     route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
     automatic: described('True if git made this merge. No agent ran.', Type.Optional(Type.Boolean())),

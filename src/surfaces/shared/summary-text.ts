@@ -53,10 +53,11 @@ export function awaitsPerson(reason: string): boolean {
   return reason === 'review' || reason === 'input';
 }
 
-/** The `outcome` of an attempt in prose. `role` and `isCorrection` are the attempt's. */
-export function outcomeText(outcome: string, role?: string, isCorrection = false): string {
+/** The `outcome` of an attempt in prose. The other arguments are the attempt's. */
+export function outcomeText(outcome: string, role?: string, isCorrection = false, isRevision = false): string {
+  if (isRevision && outcome === 'reproduced') return 'revised the reproduction';
   if (isCorrection && outcome === 'reproduced') return 'corrected the reproduction';
-  if (isCorrection && outcome === 'nothing') return 'kept the reproduction';
+  if ((isCorrection || isRevision) && outcome === 'nothing') return 'kept the reproduction';
   if (role === 'reproduction' && outcome === 'refused') return 'not usable';
   if (role === 'reproduction' && outcome === 'nothing') return 'no tests';
   return OUTCOMES[outcome] ?? outcome;
@@ -157,5 +158,6 @@ export function evidenceStepText({ state, isAssessing, attempts }: work.TaskReco
   if (state === 'vetting' && isAssessing === true) return 'gathering evidence';
   if (attempts.at(-1)?.role !== 'reproduction') return '';
   if (state === 'working' && attempts.at(-1)!.isCorrection === true) return 'reviewing the reproduction';
+  if (state === 'working' && attempts.at(-1)!.isRevision === true) return 'revising the reproduction';
   return state === 'working' ? 'writing a reproduction' : state === 'vetting' ? 'trying the reproduction' : '';
 }

@@ -455,6 +455,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
       agent: attempt.agent,
       ...(attempt.role === undefined ? {} : { role: attempt.role }),
       ...(attempt.isCorrection === true ? { correction: true } : {}),
+      ...(attempt.isRevision === true ? { revision: true } : {}),
       ...(attempt.isCandidate === true ? { candidate: true } : {}),
       ...(attempt.route === undefined ? {} : { route: attempt.route }),
       ...(attempt.machine === undefined ? {} : { machine: attempt.machine }),

@@ -101,6 +101,7 @@ it('does not confirm a follow-up that weakens, deletes or breaks the reproductio
     weaken,
     'rm blank.test.js',
     INCOMPLETE_FIX,
+    'echo The reply changes no test.',
     `rm -f blank.test.js\n${INCOMPLETE_FIX}`,
   );
   const first = await call();
@@ -111,6 +112,16 @@ it('does not confirm a follow-up that weakens, deletes or breaks the reproductio
     expect(verdict.evidence.label).not.toBe('confirmed');
     expect(verdict.description).toBe(first.description);
   }
+});
+
+it.each([
+  ['reviewer', { state: 'landed', confirmed: true }],
+  ['CI', { state: 'held', message: expect.stringContaining('still failing: empty, spaces') }],
+])('revises the reproduction in a new run only if %s is a person', { timeout: SLOW }, async (by, expected) => {
+  const tests = testOf('blank.test.js', ['empty', '', -1], ['spaces', '  ', -1]);
+  const { call, loseRun } = await started('confirmed', TESTS, FIX, FIX.replace('return 0', 'return -1') + tests, tests);
+  loseRun(await call());
+  expect(await call({ reply: { text: 'Use minus one', by } })).toMatchObject(expected);
 });
 
 it('verifies a follow-up by the test of the first round, and holds a resolution that drops it', { timeout: SLOW }, async () => {

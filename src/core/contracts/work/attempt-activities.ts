@@ -46,7 +46,7 @@ export interface WorkspacePayload {
   readonly carry?: Carry;
   /** An earlier attempt's reproduction, whose files the workspace starts with. */
   readonly draft?: Reproduction;
-  /** True if the attempt corrects a reproduction, and so must not reach the git objects of a change. */
+  /** True if the attempt corrects or revises a reproduction, and so must not reach the git objects of a change. */
   readonly isCorrection?: true;
   readonly setup: string | null;
   readonly sandbox?: RunSpec['sandbox'];
@@ -89,8 +89,10 @@ export interface AgentPayload {
   readonly role?: 'reviewer' | 'reproduction';
   /** Set if `failures` has the failure of the agent's reproduction with a change, so that it can correct a mistake. */
   readonly isCorrection?: true;
+  /** Set if the agent revises its reproduction from `conversation`. */
+  readonly isRevision?: true;
   /** The first of the checks that will judge the change, and the number of the others. */
-  readonly checks?: readonly Pick<CheckSpec, 'command' | 'directory'>[];
+  readonly checks?: readonly (Pick<CheckSpec, 'command' | 'directory'> & { readonly name?: string })[];
   readonly checksOmitted?: number;
   /** The directory with the run's attachments. */
   readonly attachments?: string;
@@ -204,6 +206,8 @@ export interface TakePayload {
    * review.
    */
   readonly waivesNothing?: boolean;
+  /** Set if an edit outside the claims needs review instead of being a violation, because a person may have asked for it. */
+  readonly holdsUnclaimed?: true;
   /** Set if the change consists of a person's edits. */
   readonly isEdit?: true;
   readonly run: string;
@@ -294,7 +298,7 @@ export interface VetPayload {
   /** True if the checks must run one at a time, for example because they share a port or a database. */
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
-  /** True when derived files are regenerated before the full checks, so no test runs here. */
+  /** True when derived files or outdated tests are replaced before the full checks, so no test runs here. */
   readonly regenerates?: boolean;
   /** Set to test whether this reproduction fails on `tree` for the task's reason, instead of evaluating a change. */
   readonly reproduction?: Reproduction;

@@ -96,6 +96,14 @@ export interface NoReproduction {
   readonly requirements?: readonly Requirement[];
 }
 
+/** A file of a reproduction that was committed as `path`, because someone else had created `from` too. */
+export interface RenamedTests {
+  readonly from: string;
+  readonly path: string;
+  /** The identifiers that had to change with it, each with its new name. */
+  readonly names: readonly { readonly from: string; readonly to: string }[];
+}
+
 /** Tests that reproduce a task. Their files stay out of the repository until they land, so that no fixing agent can read them. */
 export interface Reproduction {
   /** The agent that wrote it, or `user` if a person named the tests. */
@@ -111,6 +119,7 @@ export interface Reproduction {
   /** Without a list, the task counts as one requirement. */
   readonly requirements?: readonly Requirement[];
   readonly correction?: Correction;
+  readonly renamed?: readonly RenamedTests[];
   /** Set once the tests are known to fail for the task's reason: the tree on which they failed, and their verdicts there. */
   readonly failsAt?: { readonly tree: string; readonly verdicts: BlobRef };
 }
@@ -119,6 +128,8 @@ export interface Reproduction {
 export interface KeptReproduction extends Omit<Reproduction, 'failsAt'>, Pick<ReproductionResult, 'notRunByChecks'> {
   /** The tree to which its author added the tests. */
   readonly writtenFor: string;
+  /** The commit of that tree. Absent if 0.5.0 stored the reproduction. */
+  readonly writtenAt?: string;
   /** Empty if the tests were committed. */
   readonly leftOutBecause: string;
 }
@@ -164,6 +175,7 @@ export interface ReproductionResult {
   readonly correction?: Correction;
   /** The files that were added to the change, if no check reports their tests. */
   readonly notRunByChecks?: readonly string[];
+  readonly renamed?: readonly RenamedTests[];
 }
 
 /** What `work.check` measures about one change. */

@@ -75,7 +75,7 @@ export type Resume = Static<typeof Resume>;
 export const RunIntent: Contract<RunSpec> = builtInContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
-  minor: 3,
+  minor: 4,
 });
 /** Running work finishes and lands; nothing new starts. */
 export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.drain.v1', Control);
@@ -193,4 +193,4 @@ export type Outward = Static<typeof Outward>;
 export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward);
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
-export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 2 });
+export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 3 });

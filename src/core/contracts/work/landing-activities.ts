@@ -7,7 +7,15 @@
  * that rewrites *derived files*, such as lock files. A check is *unusable* if it cannot judge a change (see `BaselineResult`).
  */
 import type { BlobRef } from '../../ports/index.ts';
-import type { CrossTest, EvidenceRequest, Measurements, Reproduction, ReproductionResult } from './evidence.ts';
+import type {
+  CrossTest,
+  EvidenceRequest,
+  Measurements,
+  KeptReproduction,
+  RenamedTests,
+  Reproduction,
+  ReproductionResult,
+} from './evidence.ts';
 import type { CheckedSides, Combines, MergeStart } from './merges.ts';
 import type { FileChange } from './attempt-activities.ts';
 import type { LandedChanges } from './results.ts';
@@ -95,6 +103,8 @@ export interface ComposePayload {
   readonly screening?: OutputScreening;
   /** A reproduction whose files become part of the commit, and the settings for screening them. */
   readonly reproduction?: { readonly tests: Reproduction; readonly screening: OutputScreening };
+  /** A committed reproduction that a reply has outdated. Its tests are removed, or replaced by those of `reproduction`. */
+  readonly supersedes?: KeptReproduction;
 }
 
 /** What screening needs to know about the run and the task to judge regenerated files. */
@@ -126,6 +136,7 @@ export interface Regeneration {
 }
 /** Says that a composed commit contains the task's reproduction, and what screening found in its files. */
 export interface AddedTests {
+  readonly renamed?: readonly RenamedTests[];
   readonly review: readonly ReviewReason[];
 }
 /** What a commit changes. `files` has the first 50, and the counts cover all. */
@@ -212,6 +223,8 @@ export interface CheckPayload {
   readonly addedTests?: Pick<ReproductionResult, 'tests' | 'paths'>;
   /** Set if two changes met in the commit. The tests of each must then be seen to pass. */
   readonly sides?: CheckedSides;
+  /** A reproduction in `single.parent` that has been revised, and whose tests therefore no longer have to pass. */
+  readonly supersedes?: KeptReproduction;
 }
 export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -260,8 +273,10 @@ export interface CheckResult {
  */
 export interface AssessPayload extends Omit<CheckPayload, 'tree'> {
   readonly evidence: EvidenceRequest;
-  /** Set if derived files must be regenerated before the checks can run. */
+  /** Set if derived files must be regenerated, or outdated tests removed, before the checks can run. */
   readonly compose?: ComposePayload;
+  /** Composes the change without a committed reproduction that predates a reply, to tell whether it fails only those tests. */
+  readonly withoutOlderTests?: ComposePayload;
   readonly rivals: readonly { readonly fence: number; readonly change: string }[];
 }
 export interface AssessResult extends CheckResult {

@@ -161,6 +161,8 @@ export interface AttemptRecord {
   readonly role?: 'reproduction';
   /** Set if the author of the reproduction was shown how it fails with a change, and could correct it. */
   readonly isCorrection?: true;
+  /** Set if the author revises the reproduction after a person's reply. It sees neither a change nor a failure. */
+  readonly isRevision?: true;
   /** Set if the attempt started beside another one of its task. It has a `lane` until the task gets to it. */
   readonly isEarly?: true;
   readonly lane?: Lane;
@@ -426,6 +428,10 @@ export interface TaskRecord {
   readonly reproduction?: Reproduction | NoReproduction;
   /** Set while the reproduction's author is to be shown this failure, which the best change has. */
   readonly correcting?: string;
+  /** Set while the reproduction is revised after a person's reply (`writing`), and the change is then assessed again. */
+  readonly revision?: 'writing' | 'assessing';
+  /** How many of people's replies and rejections the reproduction accounts for. Default: 0. */
+  readonly repliesReproduced?: number;
   /** Set once the task's candidates have been compared. */
   readonly comparison?: CandidateComparison;
   /** The landed commit. It is on the run's branch, unless `merge.pick` is set. */

@@ -80,6 +80,8 @@ export const TaskSpec = Type.Object(
     inherited: Type.Optional(Type.Unsafe<Inherited>({ type: 'object' })),
     /** Set if it answers a reply to committed work. `title` and `text` then describe that earlier work. */
     isFollowUp: Type.Optional(Type.Boolean()),
+    /** Set if `text` ends with a person's reply to the work of an earlier run. */
+    hasReply: Type.Optional(Type.Boolean()),
     /** The committed work together with which its change is judged. */
     continues: Type.Optional(Type.Unsafe<EarlierWork>({ type: 'object' })),
   },

@@ -79,6 +79,7 @@ export const REVIEW_KINDS = [
   'incomplete',
   'reproduction',
   'weak-evidence',
+  'outside-claim',
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 

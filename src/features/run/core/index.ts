@@ -50,6 +50,8 @@ export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
 export { failureText } from '../verdict/core/failure-text.ts';
 export { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../verdict/core/screening/hand-written.ts';
 export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from '../verdict/core/screening/check-scripts.ts';
+export { isPerson } from '../agents/core/revisions.ts';
+export { holdsTestCases, renameTestFile, replaceIdentifiers } from '../verdict/core/rename-test-file.ts';
 export { compileClaims } from '../verdict/core/screening/claims.ts';
 export {
   baseName,
@@ -59,6 +61,7 @@ export {
   isManifest,
   isTestData,
   isTestFile,
+  parentDirectory,
   isCiFile,
   isMedia,
   isRepositoryConfig,
@@ -121,6 +124,7 @@ export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';
 export {
   type Failure,
+  asCommitted,
   failuresWithoutChange,
   remainingFailures,
   type ReproductionRun,
@@ -166,7 +170,6 @@ export {
 export { listedRequirements } from '../verdict/core/evidence-text.ts';
 export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-work.ts';
 export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
-export { renameTestFile } from '../verdict/core/rename-test-file.ts';
 export { isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
 export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
 export { UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';

@@ -6,7 +6,13 @@
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText, mayAsk } from '../agents/core/conversation.ts';
-import { usableReproduction } from '../agents/core/turns.ts';
+import {
+  authorsTurn,
+  committedReproduction,
+  conversationForAuthor,
+  currentReproduction,
+  isAmended,
+} from '../agents/core/revisions.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
@@ -45,10 +51,10 @@ export function workspacePayload(
   task: work.TaskRecord,
   from: string | null,
 ): work.WorkspacePayload {
-  const { fence, base, role, isCorrection, agent } = lastAttempt(task);
+  const { fence, base, role, isCorrection, isRevision, agent } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
-  const drafted = task.attempts.findLast((attempt) => attempt.draft !== undefined && attempt.isCorrection === isCorrection);
-  const draft = role === undefined ? undefined : (drafted?.draft ?? usableReproduction(task));
+  const drafted = authorsTurn(task).findLast((attempt) => attempt.draft !== undefined);
+  const draft = role === undefined ? undefined : (drafted?.draft ?? currentReproduction(task));
   const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
   return {
     ...runFields(run),
@@ -59,7 +65,7 @@ export function workspacePayload(
     from,
     ...(from !== null && role === undefined && canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
     ...(draft === undefined ? {} : { draft }),
-    ...(isCorrection ? { isCorrection } : {}),
+    ...(isCorrection || isRevision ? { isCorrection: true } : {}),
     setup,
     sandbox,
     installOnline,
@@ -100,9 +106,11 @@ export function agentPayload(
     earlier !== attempt &&
     earlier.role === attempt.role &&
     !attempt.isCandidate &&
+    (!attempt.isRevision || authorsTurn(task).includes(earlier)) &&
     (!hasRivals || earlier.agent === attempt.agent);
   const session = editsLost ? null : task.session;
-  const conversation = [resolutionText(task), conversationText(task)].filter((text) => text !== null).join('\n\n') || null;
+  const texts = attempt.role === undefined ? [resolutionText(task), conversationText(task)] : [conversationForAuthor(task)];
+  const conversation = texts.filter((text) => text !== null).join('\n\n') || null;
   // The change that conflicted has already corrected what failed before it.
   const correctedUpTo = (task.conflict?.finished && attempt.resolves) ?? 0;
   const needed = dependencyResults(task.spec, tasks);
@@ -117,7 +125,7 @@ export function agentPayload(
     agent,
     workspace: workspace.path,
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
-    checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ command, directory }) => ({ command, directory })),
+    checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
     ...(task.correcting === undefined
       ? {
@@ -126,6 +134,7 @@ export function agentPayload(
             .map((each) => each.failure),
         }
       : { failures: [task.correcting], isCorrection: true }),
+    ...(attempt.isRevision ? { isRevision: true } : {}),
     session,
     budget: attempt.budget ?? null,
     sandbox,
@@ -160,6 +169,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     ...(role === undefined ? {} : { reproductionBy: agent }),
     ...(editedBy === undefined ? {} : { isEdit: true }),
     ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
+    ...(isAmended(task) ? { holdsUnclaimed: true } : {}),
     checks: run.spec.checks,
     guards: guardChecks(earlier).map(({ command }) => command),
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
@@ -200,7 +210,7 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
     baseline,
     unstable: [...unstable, ...(task.merge?.prepared?.unstable ?? [])],
     serial,
-    ...(run.spec.regenerate === undefined ? {} : { regenerates: true }),
+    ...(run.spec.regenerate === undefined && committedReproduction(task) === undefined ? {} : { regenerates: true }),
   };
 }
 

@@ -69,7 +69,7 @@ export async function readTasks(
     notes.push(...parsed.notes);
   }
   for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, ...earlier } of request.tasks ?? []) {
-    const { inherited, isFollowUp, continues } = earlier;
+    const { inherited, isFollowUp, hasReply, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
@@ -92,6 +92,7 @@ export async function readTasks(
         ...task,
         ...(inherited && { inherited }),
         ...(isFollowUp === true && { isFollowUp }),
+        ...(hasReply === true && { hasReply }),
         ...(continues && { continues: { ...continues, task: task.id } }),
       })),
     );

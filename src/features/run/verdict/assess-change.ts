@@ -23,14 +23,20 @@ export function assessActivity(
   checks: Checks,
   table: Pick<WorkTable, 'work.compose' | 'work.check'>,
 ): ActivityFunction<work.AssessPayload, work.AssessResult> {
-  return async ({ compose, rivals, ...payload }, io) => {
+  return async ({ compose, withoutOlderTests, rivals, ...payload }, io) => {
     const trees = await TreeEditor.open(io, checks.options.places, payload);
     const own = { fence: payload.fence, tree: await trees.readTreeId(payload.commit) };
-    // If regeneration fails, the change is assessed without it. The landing queue reports that failure.
-    const composed =
-      compose === undefined ? null : await table['work.compose']({ ...compose, repository: payload.repository }, io);
-    const checked = composed?.ok === true ? { commit: composed.commit, tree: composed.tree } : { tree: own.tree };
-    const result = await table['work.check']({ ...payload, ...checked }, io);
+    const check = async (composition: work.ComposePayload | undefined): Promise<work.CheckResult> => {
+      // If regeneration fails, the change is assessed without it. The landing queue reports that failure.
+      const composed = composition && (await table['work.compose']({ ...composition, repository: payload.repository }, io));
+      const checked = composed?.ok === true ? { commit: composed.commit, tree: composed.tree } : { tree: own.tree };
+      return table['work.check']({ ...payload, ...checked }, io);
+    };
+    const result = await check(compose);
+    if (result.violations.length > 0 && withoutOlderTests !== undefined) {
+      const rest = await check(withoutOlderTests);
+      if (rest.violations.length === 0 && rest.measured?.reproduction?.status === 'fails') return { ...rest, crossTests: [] };
+    }
     if (result.violations.length > 0 || result.untested !== undefined) return { ...result, crossTests: [] };
     const crossTests: work.CrossTest[] = [];
     const site = { checks, trees, payload, io, base: await trees.readTreeId(payload.evidence.parent) };

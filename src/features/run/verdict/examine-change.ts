@@ -42,6 +42,7 @@ import { measureChange } from './measure-change.ts';
 import { type CheckPair, runPreviousTests } from './previous-tests.ts';
 import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
+import { withoutSupersededTests } from './reproduction/superseded-tests.ts';
 import type { TaskBase } from './task-base.ts';
 import { type Change, type Swapped, swapTests } from './test-swap.ts';
 import { NOT_INSTALLED, type TrialRuns } from './trial-runs.ts';
@@ -56,7 +57,8 @@ type OnProgress = (soFar: Examined, stage: Stage) => void;
  *
  * A follow-up has a `base`. Its review reasons are about its own diff, and its evidence is about the whole task since that base.
  */
-export async function examineChange(own: TrialRuns, base: TaskBase | null, onProgress: OnProgress): Promise<Examined> {
+export async function examineChange(given: TrialRuns, base: TaskBase | null, onProgress: OnProgress): Promise<Examined> {
+  const own = await withoutSupersededTests(given);
   const alone = { runs: own, findings: await findReasonsAndProof(own, onProgress) };
   const { runs, findings } = (base && (await proveWholeTask(own, base, alone.findings))) ?? alone;
   const { isByAuthor = false, ...examined } = findings;

@@ -13,7 +13,8 @@ export async function measureChange(
   base: string,
   onReproduced: (soFar: work.Measurements) => void,
 ): Promise<work.Measurements> {
-  const kept = request.earlier?.reproduction;
+  // A follow-up has a reproduction of its own once the earlier one has been revised.
+  const kept = request.reproduction === undefined ? request.earlier?.reproduction : undefined;
   if (request.reproduction === undefined && kept === undefined) {
     onReproduced({ notMeasured: [] });
     return measureTestStrength(runs, request, null);

@@ -21,7 +21,10 @@ export interface Screened extends Pick<Screening, 'violations' | 'review' | 'alt
   readonly flagged: readonly work.ReviewReason[];
 }
 
-type ScreeningTarget = Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards' | 'waivesNothing'> & {
+type ScreeningTarget = Pick<
+  work.TakePayload,
+  'repository' | 'base' | 'checks' | 'guards' | 'waivesNothing' | 'holdsUnclaimed'
+> & {
   readonly spec: Pick<work.TaskSpec, 'title' | 'text' | 'claims' | 'checks'>;
 };
 
@@ -35,10 +38,10 @@ export async function screenChange(
   io: GitIo,
 ): Promise<Screened> {
   const { commit, files, patch } = taken;
-  const { spec, waivesNothing = false } = target;
+  const { spec, waivesNothing = false, holdsUnclaimed = false } = target;
   const task = `${spec.title}\n${spec.text}`;
   const { mayAlterChecks, ...context } = await readChange(target, taken, io);
-  const screenInput: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
+  const screenInput: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, holdsUnclaimed, ...context };
   const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', screenInput)) as Screening;
   const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));

@@ -278,7 +278,11 @@ function reproductionNews({ spec, reproduction }: work.TaskRecord, attempt: work
       : (violations[0]?.detail ?? failure);
   if (!['reproduced', 'refused', 'agent-failed', 'nothing'].includes(outcome)) return [];
   const first = outcome === 'reproduced' ? `${agent} wrote a reproduction` : `no usable reproduction from ${agent}: ${cause}`;
-  const what = attempt.isCorrection ? `${agent} ${outcome === 'reproduced' ? 'corrected' : 'kept'} the reproduction` : first;
+  const changed = attempt.isRevision ? 'revised' : 'corrected';
+  const what =
+    attempt.isCorrection || attempt.isRevision
+      ? `${agent} ${outcome === 'reproduced' ? changed : 'kept'} the reproduction`
+      : first;
   return [style.paint('dim', clip(style, `${symbol(style, 'between')} ${clean(`${spec.id}: ${what}`)}`, style.width))];
 }
 

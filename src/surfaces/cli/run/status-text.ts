@@ -184,7 +184,7 @@ export function statusText(
             ? attempt.lane === undefined
               ? stateText(task)
               : 'waiting'
-            : outcomeText(attempt.outcome, attempt.role, attempt.isCorrection),
+            : outcomeText(attempt.outcome, attempt.role, attempt.isCorrection, attempt.isRevision),
         tone: isRejected(attempt) ? 'alarm' : 'dim',
       },
       { text: formatAttemptCost(task, attempt) },

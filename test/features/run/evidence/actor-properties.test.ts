@@ -248,7 +248,12 @@ class World {
     return {
       ...result,
       ...verified,
-      measured: { hunks, mutants: TRIALS, notMeasured: [], ...(evidence.reproduction === undefined ? {} : { reproduction }) },
+      measured: {
+        hunks,
+        mutants: TRIALS,
+        notMeasured: [],
+        ...((evidence.reproduction ?? evidence.earlier?.reproduction?.files) === undefined ? {} : { reproduction }),
+      },
     };
   }
 }
@@ -266,6 +271,10 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
     expect(failures.join()).not.toContain(role === undefined ? 'from the reproduction' : 'from a fix');
     if (evidence.reproduce?.reserved) expect(name === 'qa').toBe(role === 'reproduction');
   }
+  for (const { failures, conversation } of prompts.filter(({ isRevision }) => isRevision)) {
+    expect(failures.join()).not.toContain('With the change');
+    expect(conversation).toMatch(/p wrote|rejected/);
+  }
   expect(view.run.spent).toBe(
     ledger.reduce((sum, { kind, cost, declared }) => sum + (kind === 'cost' ? (cost ?? declared) : 0), 0),
   );
@@ -274,10 +283,14 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
   expect(charged).toEqual(expect.arrayContaining(prompts.map(({ task, fence }) => `${task.id}/${fence}`)));
   for (const task of view.tasks) {
     const last = task.attempts.at(-1);
+    const revisions = task.attempts.filter(({ isRevision, outcome }) => isRevision && outcome === 'reproduced');
     expect(task.attempts.filter(({ outcome, lane }) => outcome === 'running' || outcome === 'candidate' || lane)).toEqual([]);
     expect(
       task.attempts.filter(({ isCorrection, outcome }) => isCorrection && outcome !== 'interrupted').length,
-    ).toBeLessThanOrEqual(Number(evidence.reproduce?.corrects === true));
+    ).toBeLessThanOrEqual(evidence.reproduce?.corrects === true ? 1 + revisions.length : 0);
+    const rejections = task.attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review');
+    expect(revisions.length).toBeLessThanOrEqual((task.messages?.length ?? 0) + rejections.length);
+    expect(task.revision).toBeUndefined();
     if (task.state !== 'landed' && task.state !== 'held') continue;
     expect([last.outcome, last.role, changes.get(last.change) === 'breaks']).toEqual([task.state, undefined, false]);
     if (task.state === 'held' || last.approval !== undefined) continue;
@@ -324,6 +337,12 @@ describe('a run with evidence settings', () => {
   });
 
   it('keeps its rules through interruptions, restarts, replies and reviews', () => {
-    for (let seed = 0; seed < SEEDS; seed += 1) expectInvariants(new World(`rough ${seed}`, false).run());
+    let revisions = 0;
+    for (let seed = 0; seed < SEEDS; seed += 1) {
+      const world = new World(`rough ${seed}`, false).run();
+      expectInvariants(world);
+      revisions += world.prompts.filter(({ isRevision }) => isRevision).length;
+    }
+    expect(revisions).toBeGreaterThan(0);
   });
 });

@@ -12,6 +12,7 @@ import { isQuestion } from '../../../../core/protocol/runs/questions.ts';
 import { withRunningLanes } from '../../core/lanes.ts';
 import { ATTEMPTS_MAX } from '../../core/record-size.ts';
 import { isBusy, isContender } from '../../core/records.ts';
+import { isAmended } from './revisions.ts';
 import { taskRivals } from './rivals.ts';
 
 /** The maximum total length of the message texts in a task record. The agent's prompt includes all texts that are kept. */
@@ -19,6 +20,7 @@ const KEPT_CHARS_MAX = 32_000;
 const UNREAD_CHARS_MAX = 24_000;
 const MESSAGES_MAX = 300;
 const MERGES_MAX = 50;
+const MAY_LEAVE_CLAIMS = 'If a reply needs a file that the task does not list, change it too. A person then reviews the change.';
 
 /**
  * Returns the task that receives a message addressed to `id`. That is the newest follow-up, or the task itself if it has none. A
@@ -139,6 +141,7 @@ export function conversationText(task: work.TaskRecord): string | null {
         : 'A change for this task is committed, and is in your files. ';
   return [
     `${introduction}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
+    ...(task.spec.claims.length > 0 && isAmended(task) ? [MAY_LEAVE_CLAIMS] : []),
     ...parts,
   ].join('\n\n');
 }

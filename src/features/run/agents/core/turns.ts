@@ -1,10 +1,12 @@
 /**
  * Decides which attempts a task gets besides its ordinary ones, if the run's evidence settings ask for any: first a reproduction,
- * then a round of candidates, and at most one correction of the reproduction. Candidates take turns from the same base commit, like
- * the rivals of a goal (rivals.ts), but their agents may start early (core/lanes.ts).
+ * then a round of candidates, a revision of the reproduction after a reply, and one correction of each version.
+ * Candidates take turns from the same base commit, like the rivals of a goal (rivals.ts), but their agents may start early
+ * (core/lanes.ts).
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { earlyAttempts } from '../../core/lanes.ts';
+import { authorsTurn, committedReproduction, currentReproduction } from './revisions.ts';
 import { type AttemptChoice, chooseNextAttempt } from './rivals.ts';
 
 /** A first try, and a second with the reason why the first was not usable. */
@@ -22,8 +24,9 @@ export function isAssessed({ spec: { evidence } }: work.RunRecord, { spec, merge
 
 /** Returns the task's next reproduction or candidate attempt, or null if an ordinary one is due. `agents` may do the task. */
 export function evidenceTurn(run: work.RunRecord, agents: Agents, task: work.TaskRecord): AttemptChoice | null {
+  if (isBackWithAuthor(task) && task.edit == null)
+    return { agent: authorName(run, task), tier: 2, again: null, role: 'reproduction' };
   if (!takesTurns(run, task)) return null;
-  if (task.correcting !== undefined) return { agent: task.reproduction!.author, tier: 2, again: null, role: 'reproduction' };
   const ordinary = chooseNextAttempt(agents, task);
   if (task.round != null) {
     // If the agent whose turn it is has been halted, another takes the turn.
@@ -93,8 +96,18 @@ export function mayRetryReproduction(run: work.RunRecord, task: work.TaskRecord)
 
 /** Whether the author of the task's reproduction may still be shown a failure, in order to correct a mistake in it. */
 export function mayCorrectReproduction(run: work.RunRecord, task: work.TaskRecord): boolean {
-  const wasOffered = task.correcting !== undefined || task.attempts.some(({ isCorrection }) => isCorrection === true);
+  const wasOffered = task.correcting !== undefined || sinceRevision(task).some(({ isCorrection }) => isCorrection === true);
   return run.spec.evidence?.reproduce?.corrects === true && usableReproduction(task) !== undefined && !wasOffered;
+}
+
+/** Whether the task waits for the author of its reproduction to correct or revise it. */
+export function isBackWithAuthor({ correcting, revision }: work.TaskRecord): boolean {
+  return correcting !== undefined || revision === 'writing';
+}
+
+/** The attempts after the latest revision of the reproduction, or all if there was none. */
+export function sinceRevision({ attempts }: work.TaskRecord): readonly work.AttemptRecord[] {
+  return attempts.slice(attempts.findLastIndex(({ isRevision, outcome }) => isRevision === true && outcome === 'reproduced') + 1);
 }
 
 /** Whether the attempt was assessed with the task's reproduction before that was corrected. */
@@ -103,9 +116,12 @@ export function isOutdated(task: work.TaskRecord, { assessment }: work.AttemptRe
   return usableReproduction(task)?.correction !== undefined && result?.status === 'fails' && result.correction === undefined;
 }
 
-/** Returns the task's reproduction, or undefined if it has no usable one. */
-export function usableReproduction({ reproduction }: work.TaskRecord): work.Reproduction | undefined {
-  return reproduction === undefined || 'missing' in reproduction ? undefined : reproduction;
+/** Returns the task's reproduction with the names that its files got in a commit, or undefined if it has no usable one. */
+export function usableReproduction(task: work.TaskRecord): work.Reproduction | undefined {
+  const { reproduction, landing, evidence } = task;
+  if (reproduction === undefined || 'missing' in reproduction) return undefined;
+  const { renamed } = landing?.addedTests ?? evidence?.reproduction ?? committedReproduction(task) ?? {};
+  return renamed === undefined ? reproduction : { ...reproduction, renamed };
 }
 
 /** A follow-up continues a task that has landed, and a person's edits need no agent. */
@@ -124,7 +140,14 @@ function withoutTurn(turns: readonly string[], agent: string): readonly string[]
   return turns.toSpliced(Math.max(0, turns.indexOf(agent)), 1);
 }
 
-function failedReproductions({ attempts }: work.TaskRecord): number {
+/** A later run of a fleet's task may no longer have the agent that wrote the reproduction. */
+function authorName({ spec: { agents, evidence } }: work.RunRecord, task: work.TaskRecord): string {
+  const { author } = currentReproduction(task)!;
+  return agents.some(({ name }) => name === author) ? author : (evidence?.reproduce?.agent ?? task.attempts.at(-1)!.agent);
+}
+
+function failedReproductions(task: work.TaskRecord): number {
+  const attempts = task.revision === undefined ? task.attempts : authorsTurn(task);
   return attempts.filter(({ role, outcome }) => role !== undefined && (outcome === 'refused' || outcome === 'agent-failed'))
     .length;
 }

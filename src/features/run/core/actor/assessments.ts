@@ -12,7 +12,7 @@ import { allowedKinds, boundedReasons } from '../../verdict/core/review.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
-import type { Selection } from './selection.ts';
+import { type Selection, withBestLast, withoutContenders } from './selection.ts';
 
 export class Assessments {
   readonly #state: RunState;
@@ -30,7 +30,22 @@ export class Assessments {
     this.#state.perform({ ...task, state: 'vetting', isAssessing: true }, 'assess', 'work.assess', 'idempotent', payload);
   }
 
-  onAssessed(task: work.TaskRecord, result: work.AssessResult): void {
+  /** Assesses the best change again, after the reproduction was revised. What the earlier version said of any change is void. */
+  repeat(revised: work.TaskRecord): void {
+    const task = withBestLast(revised)!;
+    const best = lastAttempt(task);
+    const { measured: _outdated, ...assessment } = best.assessment!;
+    const next = withoutContenders(withAttempt(task, { ...best, assessment, outcome: 'running', endedAt: null, failure: '' }));
+    const attempts = next.attempts.map((attempt) => (attempt.outcome === 'sent-back' ? { ...attempt, failure: '' } : attempt));
+    this.start({ ...next, attempts, revision: 'assessing' });
+  }
+
+  /** There is no workspace to start again from, so the landing queue measures the change instead. */
+  onRepeatStopped({ revision: _ended, ...task }: work.TaskRecord): void {
+    this.#selection.submit(task);
+  }
+
+  onAssessed({ revision, ...task }: work.TaskRecord, result: work.AssessResult): void {
     const { violations, failure, verdicts, review = [], verifiedBy = [], untested, crossTests } = result;
     const attempt = lastAttempt(task);
     if (violations.length > 0) {
@@ -54,7 +69,7 @@ export class Assessments {
       assessment: { ...assessment, label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)) },
     };
     const next = { ...withAttempt(task, assessed), errors: 0 };
-    this.#retries.discardWorkspace(next);
+    if (revision === undefined) this.#retries.discardWorkspace(next);
     if (isTryingCandidates(next)) this.#retries.endTurn(next);
     else this.#selection.chooseBest(next, true);
   }

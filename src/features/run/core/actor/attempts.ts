@@ -55,7 +55,8 @@ import { Conflicts } from './conflicts.ts';
 import { Assessments } from './assessments.ts';
 import { collectedTests, Reproductions } from './reproductions.ts';
 import { type Selection, withoutContenders } from './selection.ts';
-import { isAssessed, isTryingCandidates } from '../../agents/core/turns.ts';
+import { reproductionBase } from '../../agents/core/revisions.ts';
+import { isAssessed, isBackWithAuthor, isTryingCandidates } from '../../agents/core/turns.ts';
 
 export class Attempts {
   readonly #state: RunState;
@@ -73,9 +74,9 @@ export class Attempts {
     this.#results = results;
     this.#retries = retries;
     this.#selection = selection;
-    this.#reproductions = new Reproductions(state, retries, selection);
     this.#conflicts = new Conflicts(state, retries);
     this.#assessments = new Assessments(state, retries, selection);
+    this.#reproductions = new Reproductions(state, retries, selection, this.#assessments);
   }
 
   /**
@@ -94,7 +95,8 @@ export class Attempts {
     // For a merge task, the result of git's own merge: the merge commit (`base`), and a commit with the conflict markers
     // (`start`).
     const merged = task.merge?.prepared;
-    const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
+    const written = role === undefined ? undefined : reproductionBase(task);
+    const base = written?.base ?? merged?.base ?? edit?.base ?? round?.base ?? tip;
     const previousAttempt = task.attempts.at(-1);
     const isSameRole = previousAttempt?.role === role;
     const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
@@ -102,7 +104,8 @@ export class Attempts {
     const conflicted = task.attempts.find((earlier) => earlier.fence === conflict?.fence) ?? null;
     // The commit whose edits the workspace starts with, or null for a clean tree.
     const from = (edit ?? resumed ?? again)?.change ?? conflict?.change ?? (isPick(task) ? null : merged?.start) ?? null;
-    const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : previousAttempt?.baseline;
+    const baseline =
+      merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
@@ -110,6 +113,7 @@ export class Attempts {
       ...(role === undefined ? {} : { role }),
       ...(role === undefined && (task.slot ?? 0) > 0 ? { slot: task.slot! } : {}),
       ...(task.correcting === undefined ? {} : { isCorrection: true as const }),
+      ...(task.revision === 'writing' ? { isRevision: true as const } : {}),
       ...(candidates === undefined ? {} : { isCandidate: true as const }),
       ...coauthorsField(run, agent, resumed ?? again ?? conflicted),
       ...(conflict && { resolves: conflict.fence }),
@@ -211,7 +215,7 @@ export class Attempts {
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
     // A reply ends the round of candidates or a correction, and the best change so far continues with it.
     const endsRound = task.hasNewReply === true && isTryingCandidates(task) && earlyAttempts(task).length === 0;
-    if ((endsRound && task.attempts.some(isContender)) || (task.hasNewReply === true && task.correcting !== undefined))
+    if ((endsRound && task.attempts.some(isContender)) || (task.hasNewReply === true && isBackWithAuthor(task)))
       return this.#abandon(task, { status: 'cancelled', detail: 'a reply arrived before the agent began' });
     if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
     const { marked } = outcome.value;
@@ -387,6 +391,7 @@ export class Attempts {
 
   onAssess({ isAssessing: _ended, ...task }: work.TaskRecord, outcome: ActivityOutcome<work.AssessResult>): void {
     if (outcome.status === 'done') this.#assessments.onAssessed(task, outcome.value);
+    else if (task.revision === 'assessing') this.#assessments.onRepeatStopped(task);
     else this.#vettingStopped(task, outcome);
   }
 

@@ -10,6 +10,8 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
+import { amendmentCount } from '../../agents/core/revisions.ts';
+import { isBackWithAuthor } from '../../agents/core/turns.ts';
 import { hasMerge, mergeSpec } from '../../delivery/core/merges.ts';
 import { workSoFar } from '../../verdict/core/earlier-work.ts';
 import { earlyAttempts } from '../lanes.ts';
@@ -136,7 +138,7 @@ export class Replies {
    * and the best one so far continues.
    */
   #withOneChange(task: work.TaskRecord): work.TaskRecord {
-    if (task.round == null) return withoutContenders((task.correcting === undefined ? null : withBestLast(task)) ?? task);
+    if (task.round == null) return withoutContenders((isBackWithAuthor(task) ? withBestLast(task) : null) ?? task);
     // A person's edits replace the round.
     if (!task.attempts.some(isContender)) return task.edit == null ? task : { ...task, round: null };
     const chosen = withBestLast(this.#selection.closeRound(task))!;
@@ -170,7 +172,9 @@ export class Replies {
       ...(merge === undefined ? {} : { merge }),
       ...(remainingMerges.length === 0 ? {} : { merges: remainingMerges }),
     };
-    this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited, ...merging });
+    const followUp = { ...this.#state.tasks.get(id)!, ...inherited, ...merging };
+    // The replies that the landed work has answered are no reason to revise its reproduction.
+    this.#state.putTask({ ...followUp, repliesReproduced: amendmentCount(followUp) });
     this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
   }
 }

@@ -4,12 +4,15 @@
  * continues without a reproduction, and its change cannot be confirmed.
  *
  * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then continues.
+ * A revision after a reply is a new reproduction with two tries, and the original stays in the same cases.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { mayRetryReproduction, usableReproduction } from '../../agents/core/turns.ts';
+import { amendmentCount, currentReproduction } from '../../agents/core/revisions.ts';
+import { mayRetryReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, onlyEmpty, withAttempt } from '../records.ts';
+import type { Assessments } from './assessments.ts';
 import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD, VIOLATIONS_MAX } from './bounds.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -19,11 +22,13 @@ export class Reproductions {
   readonly #state: RunState;
   readonly #retries: Retries;
   readonly #selection: Selection;
+  readonly #assessments: Assessments;
 
-  constructor(state: RunState, retries: Retries, selection: Selection) {
+  constructor(state: RunState, retries: Retries, selection: Selection, assessments: Assessments) {
     this.#state = state;
     this.#retries = retries;
     this.#selection = selection;
+    this.#assessments = assessments;
   }
 
   onTake(task: work.TaskRecord, taken: work.TakeResult): void {
@@ -36,10 +41,10 @@ export class Reproductions {
       return this.#fail(next, 'agent-failed', [], attempt.failure);
     }
     const { reproduction, noReproduction = { author: attempt.agent, missing: `${attempt.agent} wrote no test` } } = taken;
-    const original = usableReproduction(task);
+    const original = currentReproduction(task);
     const isUnchanged = reproduction?.files.sha256 === original?.files.sha256 && reproduction?.command === original?.command;
     if (reproduction === undefined || isUnchanged) return this.#finish(next, 'nothing', noReproduction);
-    const corrects = original === undefined ? {} : { corrects: { original, failure: task.correcting! } };
+    const corrects = original === undefined || attempt.isRevision ? {} : { corrects: { original, failure: task.correcting! } };
     const payload = { ...vetPayload(this.#state.active, task, taken), reproduction, ...corrects };
     this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
   }
@@ -81,11 +86,14 @@ export class Reproductions {
   ): void {
     const { draft: _draft, ...attempt } = lastAttempt(task);
     const next = withAttempt(task, { ...attempt, outcome, endedAt: this.#state.now });
-    const reproduction = attempt.isCorrection && outcome !== 'reproduced' ? task.reproduction! : result;
+    const hasChange = attempt.isCorrection === true || attempt.isRevision === true;
+    const keepsOriginal = hasChange && outcome !== 'reproduced';
+    const reproduction = keepsOriginal ? currentReproduction(task)! : result;
     this.#retries.discardWorkspace(next, { endsReproduction: true });
     const finished: work.TaskRecord = {
       ...next,
-      reproduction,
+      ...(!keepsOriginal && { reproduction }),
+      ...(amendmentCount(task) > 0 && { repliesReproduced: amendmentCount(task) }),
       state: 'ready',
       detail: '',
       errors: 0,
@@ -99,7 +107,8 @@ export class Reproductions {
         : { reproduction: reproduction.files.sha256 };
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, ...found };
     this.#state.effects.audit({ kind: 'decision', body });
-    if (!attempt.isCorrection || !this.#selection.chooseBest(finished, false)) this.#state.putTask(finished);
+    if (attempt.isRevision && !keepsOriginal) return this.#assessments.repeat(finished);
+    if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) this.#state.putTask(finished);
   }
 }
 

@@ -4,7 +4,8 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import { isOutdated, mayCorrectReproduction } from '../../agents/core/turns.ts';
+import { hasOlderReproduction } from '../../agents/core/revisions.ts';
+import { isOutdated, mayCorrectReproduction, sinceRevision } from '../../agents/core/turns.ts';
 import { completionEvidence } from '../../verdict/core/completion.ts';
 import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
@@ -32,17 +33,27 @@ export class Selection {
   /**
    * Goes on with the best change that passed the checks, and returns false if there is none. With `mayRetry`, the change is sent
    * back if its agent could improve the evidence. Before it is held for failing the reproduction, that one's author is asked.
+   * A reproduction that is older than a person's reply is revised before either.
    */
-  chooseBest(unchosen: work.TaskRecord, mayRetry: boolean): boolean {
+  chooseBest({ revision, ...unchosen }: work.TaskRecord, mayRetry: boolean): boolean {
     const task = withBestLast(unchosen);
     if (task === null) return false;
     const best = lastAttempt(task);
+    if (revision === undefined && needsRevision(task, best)) {
+      this.#state.putTask({
+        ...task,
+        revision: 'writing',
+        state: 'ready',
+        detail: 'its reproduction is revised after the reply',
+      });
+      return true;
+    }
     const feedback = mayRetry ? this.#feedback(task, best) : null;
     const correcting = this.#correctionRequest(task, best);
     if (feedback !== null) this.#sendBack(task, best, feedback);
     else if (correcting !== null)
       this.#state.putTask({ ...task, correcting, state: 'ready', detail: 'its reproduction goes back to the author' });
-    else this.submit(withAttempt(withoutCorrecting(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
+    else this.submit(withAttempt(withoutAuthorsTurn(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
     return true;
   }
 
@@ -62,9 +73,9 @@ export class Selection {
 
   /** Returns what to show the author of the reproduction, or null if no correction is due. */
   #correctionRequest(task: work.TaskRecord, best: work.AttemptRecord): string | null {
-    const isPassed = task.attempts.some(({ assessment }) => assessment?.measured?.reproduction?.status === 'passes');
+    const isPassed = sinceRevision(task).some(({ assessment }) => assessment?.measured?.reproduction?.status === 'passes');
     // A person's edits start no agent.
-    if (isPassed || best.editedBy !== undefined || task.hasNewReply === true || task.follows !== undefined) return null;
+    if (isPassed || best.editedBy !== undefined || task.hasNewReply === true || hasOlderReproduction(task)) return null;
     return mayCorrectReproduction(this.#state.active, task) ? correctionRequest(best.assessment!.measured) : null;
   }
 
@@ -123,9 +134,17 @@ export function withoutContenders(task: work.TaskRecord): work.TaskRecord {
     const { assessment: _assessment, ...withdrawn } = attempt;
     return attempt.outcome === 'candidate' ? { ...attempt, outcome: 'outscored' as const } : withdrawn;
   });
-  return { ...withoutCorrecting(task), attempts };
+  return { ...withoutAuthorsTurn(task), attempts };
 }
 
-function withoutCorrecting({ correcting: _correcting, ...task }: work.TaskRecord): work.TaskRecord {
+/** A person's edits start no agent, and a reply that is still unread leads to another change first. */
+function needsRevision(task: work.TaskRecord, { assessment, editedBy }: work.AttemptRecord): boolean {
+  const fails = assessment!.measured?.reproduction?.status === 'fails';
+  return (
+    fails && editedBy === undefined && task.hasNewReply !== true && task.correcting === undefined && hasOlderReproduction(task)
+  );
+}
+
+function withoutAuthorsTurn({ correcting: _correcting, revision: _revision, ...task }: work.TaskRecord): work.TaskRecord {
   return task;
 }

@@ -1,9 +1,11 @@
 /** Builds the payload that assesses a change at its own base, and carries that assessment over to the landing queue. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { committedReproduction, hasOlderReproduction, supersedesField } from '../../agents/core/revisions.ts';
 import { isTryingCandidates, usableReproduction } from '../../agents/core/turns.ts';
 import { composePayload } from '../../core/payloads.ts';
 import { isContender, lastAttempt, newLandingEntry, queuedAttempt } from '../../core/records.ts';
 import { assessedLabel, completionEvidence, withMissingReproduction } from '../../verdict/core/completion.ts';
+import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { checkPayload, evidenceRequest, guardChecks } from './landing-queue.ts';
@@ -19,30 +21,36 @@ export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.Task
   const { tree: _tree, ...check } = checkPayload(run, [...tasks.values()], [alone], alone);
   const regeneration = regeneratePayload(run, tasks, [alone], alone);
   const rivals = isTryingCandidates(task) ? task.attempts.filter(isContender) : [];
+  const compose = { ...composePayload(run, alone, base, now), ...regeneration, ...supersedesField(task) };
+  const older = compose.supersedes === undefined && hasOlderReproduction(task) ? committedReproduction(task) : undefined;
   return {
     ...check,
     baseline: baseline ?? run.baseline!.blob,
     // Tasks that landed after `base` have checks that cannot pass there. The landing queue runs them.
     guards: [],
     evidence: evidenceRequest(run, task, base),
-    ...(regeneration.regenerate === undefined ? {} : { compose: { ...composePayload(run, alone, base, now), ...regeneration } }),
+    ...((compose.regenerate ?? compose.supersedes) === undefined ? {} : { compose }),
+    ...(older === undefined ? {} : { withoutOlderTests: { ...compose, supersedes: older } }),
     rivals: rivals.map((rival) => ({ fence: rival.fence, change: rival.change! })),
   };
 }
 
-/** Returns the field that makes `work.compose` add the task's reproduction to a change that passes it. */
+/** Returns the fields that make `work.compose` add the reproduction to a change that passes it, and remove an outdated one. */
 export function reproductionToLand(
   run: work.RunRecord,
   tasks: Tasks,
   task: work.TaskRecord,
-): Pick<work.ComposePayload, 'reproduction'> {
+): Pick<work.ComposePayload, 'reproduction' | 'supersedes'> {
   const { assessment, withoutReproduction } = queuedAttempt(task, task.landing!);
   const tests = usableReproduction(task);
   if (tests === undefined || assessment?.measured?.reproduction?.status !== 'passes' || withoutReproduction !== undefined)
-    return {};
+    return supersedesField(task);
   const guards = guardChecks([...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null));
   const { checks, hold = [] } = run.spec;
-  return { reproduction: { tests, screening: { checks, commands: guards.map(({ command }) => command), claims: [], hold } } };
+  return {
+    ...supersedesField(task),
+    reproduction: { tests, screening: { checks, commands: guards.map(({ command }) => command), claims: [], hold } },
+  };
 }
 
 /**
@@ -89,6 +97,11 @@ export function withAssessment(run: work.RunRecord, task: work.TaskRecord, found
   let measured = isReused ? assessment?.measured : withMissingReproduction(found.measured, task);
   if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined)
     measured = { ...measured, reproduction: { ...measured.reproduction, detail: withoutReproduction } };
+  if (measured?.reproduction?.status === 'passes' && entry.addedTests?.renamed !== undefined) {
+    const { renamed } = entry.addedTests;
+    const { paths } = asCommitted(measured.reproduction, renamed);
+    measured = { ...measured, reproduction: { ...measured.reproduction, paths, renamed } };
+  }
   if (measured?.reproduction?.status === 'passes' && found.omitsTests === true)
     measured = { ...measured, reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths } };
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];

@@ -9,6 +9,8 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BatchEntry } from './batches.ts';
+import { supersedesField } from '../../agents/core/revisions.ts';
+import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
 import { isAssessed, isOutdated, usableReproduction } from '../../agents/core/turns.ts';
 import { sidesToCheck } from './conflicts.ts';
 import { isPick } from './merges.ts';
@@ -175,7 +177,8 @@ export function checkPayload(
     ...(mustCheckAlone(run, task)
       ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
       : {}),
-    ...(added === undefined ? {} : { addedTests: { tests: added.tests, paths: added.paths } }),
+    ...(added === undefined ? {} : { addedTests: asCommitted(added, entry.addedTests?.renamed) }),
+    ...supersedesField(task),
     ...(isPlainMerge || isMeasured ? {} : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),
   };
 }

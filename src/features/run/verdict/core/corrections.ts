@@ -1,8 +1,9 @@
 /**
  * Compares a corrected reproduction with its original. The author has seen how a change fails, and could fit the tests to that
- * change, so only edits that cannot lower their demands go without review: imports, `await`, the set-up around the assertions, and
- * a name that the failure reports as missing.
+ * change, so only edits that cannot lower their demands go without review: imports, `await`, the set-up around the assertions, a
+ * helper that they lacked, and a name that the failure reports as missing.
  */
+import { withoutAddedHelpers } from './missing-definitions.ts';
 import { replaceLiterals, syntaxForPath } from './screening/source-views.ts';
 
 export interface TestFile {
@@ -16,8 +17,8 @@ const IMPORT =
 const ASSERTION = /^(?:assert|expect|should|verify|require$|raises$|throws$|rejects$|(?:Fatal|Error|Fail)(?:f|Now)?$)/;
 const CONSTANT = /^(?:[\d'"`]|\/.|(?:true|false|null|nil|undefined|NaN|True|False|None)$)/;
 /** Words with which a test can leave out an assertion, or swallow its failure. */
-const CONTROL_FLOW =
-  /^(?:if|unless|return|continue|break|try|catch|except|rescue|recover|only|todo|xfail|x(?:it|test|describe))$|skip|Skip|Disabled|Ignore/;
+const SKIPS_TEST = /^(?:only|todo|xfail|x(?:it|test|describe))$|skip|Skip|Disabled|Ignore/;
+const LOCAL_FLOW = /^(?:if|unless|return|continue|break|try|catch|except|rescue|recover)$/;
 const WITHOUT_EFFECT = new Set(['await', 'async', ';', ',']);
 const QUOTED_CHARS_MAX = 120;
 
@@ -27,12 +28,13 @@ export function correctionConcerns(
   after: readonly TestFile[],
   missing: readonly string[],
 ): string[] {
+  const used = new Set(before.flatMap((file) => (syntaxForPath(file.path) === null ? [] : tokenize(file))));
   return before.flatMap((old) => {
     const now = after.find(({ path }) => path === old.path);
     if (now === undefined) return `it removes ${old.path}`;
     if (now.text === old.text) return [];
     if (syntaxForPath(old.path) === null) return `it edits ${old.path}, which may have expected values`;
-    const concern = findConcern(tokenize(old), tokenize(now), missing);
+    const concern = findConcern(tokenize(old), tokenize(now), missing) ?? addedControlFlow(old, now, used);
     return concern === null ? [] : `it ${concern} in ${old.path}`;
   });
 }
@@ -44,8 +46,16 @@ function findConcern(before: readonly string[], after: readonly string[], missin
     a.length === b.length &&
     a.every((token, at) => unquoted(token) === unquoted(b[at]!) || (missing.includes(token) && !isNegation(token, b[at]!)));
   const assertion = firstAbsent(assertions(before), assertions(after), isSame);
-  if (assertion !== undefined) return `changes or removes the assertion ${assertion.join(' ').slice(0, QUOTED_CHARS_MAX)}`;
-  const added = firstAbsent(after.filter(isControlFlow), before.filter(isControlFlow), (a, b) => a === b);
+  return assertion === undefined ? null : `changes or removes the assertion ${assertion.join(' ').slice(0, QUOTED_CHARS_MAX)}`;
+}
+
+/** A helper needs its own control flow, but has no reason to skip a test. */
+function addedControlFlow(old: TestFile, now: TestFile, used: ReadonlySet<string>): string | null {
+  const versions = { path: old.path, before: old.text, after: now.text, imports: (old.text.match(IMPORT) ?? []).join('\n') };
+  const tests = { ...now, text: withoutAddedHelpers(versions, (name) => used.has(name)) };
+  const firstAdded = (file: TestFile, counts: (token: string) => boolean): string | undefined =>
+    firstAbsent(tokenize(file).filter(counts), tokenize(old).filter(counts), (a, b) => a === b);
+  const added = firstAdded(tests, isControlFlow) ?? firstAdded(now, (token) => isControlFlow(token) && !LOCAL_FLOW.test(token));
   return added === undefined ? null : `adds "${added}", which can leave out an assertion,`;
 }
 
@@ -95,6 +105,6 @@ function tokenize({ path, text }: TestFile): string[] {
 }
 
 const isConstant = (token: string): boolean => CONSTANT.test(token);
-const isControlFlow = (token: string): boolean => !isConstant(token) && CONTROL_FLOW.test(token);
+const isControlFlow = (token: string): boolean => !isConstant(token) && (LOCAL_FLOW.test(token) || SKIPS_TEST.test(token));
 const isNegation = (before: string, after: string): boolean => /not/i.test(before) !== /not/i.test(after);
 const unquoted = (token: string): string => token.replace(/^'(.*)'$/s, '"$1"');

@@ -5,7 +5,11 @@ import { isDiscredited } from './completion.ts';
 /** Describes the landed work of a task and its follow-ups, given in order. The task itself must have landed. */
 export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
   const landed = tasks.filter(({ state }) => state === 'landed');
-  return landed.reduce(withRound, landed[0]!.spec.continues ?? firstRound(landed[0]!));
+  const first = landed[0]!;
+  return landed.reduce(
+    withRound,
+    first.spec.continues ?? { task: first.spec.id, commit: first.commit!, ...ownReproduction(first) },
+  );
 }
 
 function withRound(before: work.EarlierWork, task: work.TaskRecord): work.EarlierWork {
@@ -15,8 +19,9 @@ function withRound(before: work.EarlierWork, task: work.TaskRecord): work.Earlie
   const attempt = task.attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   // A person has overruled the reproduction, or it passed for the wrong reason. A later change alters neither.
   const isVoid = accepted.some(({ kind }) => kind === 'reproduction') || isDiscredited(attempt, { review: accepted });
+  const current = { ...before, ...ownReproduction(task) };
   return {
-    ...(isVoid ? withoutTests(before, 'an earlier change was accepted although the reproduction did not confirm it') : before),
+    ...(isVoid ? withoutTests(current, 'an earlier change was accepted although the reproduction did not confirm it') : current),
     verifiedBy,
     ...(evidence && { label: evidence.label }),
     ...(result?.status === 'passes' && evidence?.label !== 'confirmed' && { wasHeld: true }),
@@ -35,17 +40,20 @@ export function withoutTests(earlier: work.EarlierWork, missing: string): work.E
   return { ...earlier, reproduction: { author, missing, ...(requirements && { requirements }) } };
 }
 
-function firstRound({ spec, commit, reproduction, evidence }: work.TaskRecord): work.EarlierWork {
-  const start = { task: spec.id, commit: commit! };
-  if (reproduction === undefined) return start;
-  if ('missing' in reproduction) return { ...start, reproduction };
+/** A follow-up has a reproduction of its own only if a reply led to a revision. */
+function ownReproduction({ attempts, commit, reproduction, evidence }: work.TaskRecord): Pick<work.EarlierWork, 'reproduction'> {
+  if (reproduction === undefined) return {};
+  if ('missing' in reproduction) return { reproduction };
+  const writtenAt = attempts.findLast(({ outcome }) => outcome === 'reproduced')?.base;
   const { failsAt, ...tests } = reproduction;
-  const { detail = '', notRunByChecks } = evidence?.reproduction ?? {};
+  const { detail = '', notRunByChecks, renamed } = evidence?.reproduction ?? {};
   const kept = {
     ...tests,
     writtenFor: failsAt?.tree ?? `${commit}^`,
+    ...(writtenAt !== undefined && { writtenAt }),
     leftOutBecause: detail,
+    ...(renamed && { renamed }),
     ...(notRunByChecks && { notRunByChecks }),
   };
-  return { ...start, reproduction: kept };
+  return { reproduction: kept };
 }

@@ -10,7 +10,7 @@ export interface RenamedTestFile {
   readonly path: string;
   readonly text: string;
   /** The identifiers that had to change too, each with its new name. */
-  readonly names: readonly (readonly [string, string])[];
+  readonly names: readonly { readonly from: string; readonly to: string }[];
 }
 
 const DECLARES_TESTS = /(?<![.\w])(?:it|test|describe|suite)(?:\.\w+)*\s*\(|\bdef test|#\[[\w:]*test\b|@\w*Test\b/;
@@ -32,8 +32,7 @@ export function renameTestFile(
   isTaken: (path: string) => boolean,
 ): RenamedTestFile | null {
   const { path, text } = file;
-  if (!isTestFile(path) || isTestData(path) || FIXED_NAME.test(path)) return null;
-  if (!containsTestCases(path) && !DECLARES_TESTS.test(codeOnly(path, text))) return null;
+  if (!holdsTestCases(path, text) || FIXED_NAME.test(path)) return null;
 
   const others = new Set(packageLevelNames(path, otherText));
   const shared = [...new Set(packageLevelNames(path, text))].filter((name) => others.has(name));
@@ -43,16 +42,21 @@ export function renameTestFile(
   const words = new Set(`${text} ${otherText}`.match(/\w+/g));
   for (let number = 2; ; number += 1) {
     const renamed = path.slice(0, -baseName(path).length) + numberedFileName(baseName(path), number);
-    const names = shared.map((name) => [name, numberedIdentifier(name, number, path)] as const);
-    if (!isTaken(renamed) && !names.some(([, name]) => words.has(name)))
+    const names = shared.map((name) => ({ from: name, to: numberedIdentifier(name, number, path) }));
+    if (!isTaken(renamed) && !names.some(({ to }) => words.has(to)))
       return { path: renamed, text: replaceIdentifiers(path, text, names), names };
   }
+}
+
+/** Whether the file has tests, as opposed to the helpers and data that tests use. */
+export function holdsTestCases(path: string, text: string): boolean {
+  return isTestFile(path) && !isTestData(path) && (containsTestCases(path) || DECLARES_TESTS.test(codeOnly(path, text)));
 }
 
 /** Replaces whole identifiers outside strings and comments, except those that select a member of something else. */
 export function replaceIdentifiers(path: string, text: string, names: RenamedTestFile['names']): string {
   if (names.length === 0) return text;
-  const replacements = new Map(names);
+  const replacements = new Map(names.map(({ from, to }) => [from, to]));
   const code = codeOnly(path, text);
   return text.replaceAll(/(?<!\w|[^.]\.)\w+/g, (word, at: number) =>
     code.startsWith(word, at) ? (replacements.get(word) ?? word) : word,

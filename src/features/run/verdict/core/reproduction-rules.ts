@@ -1,6 +1,7 @@
 /** Decides from check verdicts which tests of a reproduction fail without a change, and which still fail with it. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { isUnstable, testCounts } from './landing-rule.ts';
+import { baseName } from './screening/file-roles.ts';
 import { pairTests } from './test-names.ts';
 
 /**
@@ -47,6 +48,24 @@ export function remainingFailures(before: ReproductionRun, verdicts: readonly wo
     );
     return own.filter(({ test }) => test !== null && !passing.has(test));
   });
+}
+
+/** Returns the names that a reproduction's tests and files may have in a commit. Many runners put the file or class in a test's name. */
+export function asCommitted(
+  { tests, paths }: Pick<work.ReproductionResult, 'tests' | 'paths'>,
+  renamed: readonly work.RenamedTests[] = [],
+): Pick<work.ReproductionResult, 'tests' | 'paths'> {
+  const stem = (path: string): string => baseName(path).split('.')[0]!;
+  const stems = new Map(renamed.map(({ from, path }) => [stem(from), stem(path)]));
+  const identifiers = new Map(renamed.flatMap(({ names }) => names).map(({ from, to }) => [from, to]));
+  const rename = (test: string): string =>
+    test
+      .replace(/[\w-]+(?=\.\w|::)/g, (word) => stems.get(word) ?? word)
+      .replace(/\w+/g, (word) => identifiers.get(word) ?? word);
+  return {
+    tests: [...new Set([...tests, ...tests.map(rename)])],
+    paths: paths.map((path) => renamed.find(({ from }) => from === path)?.path ?? path),
+  };
 }
 
 function addedFailures(verdict: work.CheckVerdict, { baseline, unstable }: ReproductionRun): Failure[] {

@@ -33,7 +33,10 @@ export function reproductionPaths(task: work.TaskRecord): ReadonlySet<string> {
   const result = task.evidence?.reproduction;
   if (result?.status !== 'passes' || chosenAttempt(task)?.withoutReproduction !== undefined) return new Set();
   // The evidence has only the first paths, and an old attempt's record has none.
-  return new Set([...result.paths, ...authorsFiles(task).map(({ path }) => path)]);
+  return new Set([
+    ...result.paths,
+    ...authorsFiles(task).map(({ path }) => result.renamed?.find(({ from }) => from === path)?.path ?? path),
+  ]);
 }
 
 function authorsFiles({ attempts }: work.TaskRecord): readonly work.FileChange[] {

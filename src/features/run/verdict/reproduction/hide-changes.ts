@@ -1,5 +1,5 @@
 /**
- * Keeps a change from the author who may correct its reproduction. By then the change is among the repository's git objects, so
+ * Keeps a change from the author who may correct or revise its reproduction. By then the change is among the repository's git objects, so
  * that author's workspace gets its own copy of the base commit, and the sandbox hides the repository's git directory.
  */
 import { rmSync, writeFileSync } from 'node:fs';

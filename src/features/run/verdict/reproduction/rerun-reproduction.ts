@@ -2,10 +2,9 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { readVerdicts } from '../../checks/io/index.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
-import { git } from '../../../../shared/workspace/repository/git.ts';
 import { missingResult } from '../core/completion.ts';
-import { failuresWithoutChange } from '../core/reproduction-rules.ts';
-import { storeMerged } from './land-reproduction.ts';
+import { asCommitted, failuresWithoutChange } from '../core/reproduction-rules.ts';
+import { hasAllLines, mergeInto, readBlob, underName } from './reproduction-tree.ts';
 import { readReproductionFiles, type ReproductionFile, storeReproductionFiles } from './reproduction-files.ts';
 import { type ReproductionSite, type Tried, tryReproduction, validateReproduction } from './run-reproduction.ts';
 
@@ -21,17 +20,17 @@ export async function rerunReproduction(
   const unusable = (missing: string): Tried => ({ result: missingResult({ ...kept, missing }), files: [], verdicts: [] });
   if ('missing' in kept) return unusable(kept.missing);
   const { io, target } = site;
-  const options = await runtimeGit(io, site.checks.options.places, target);
-  const read = async (object: string): Promise<Buffer> => (await git(io, ['cat-file', 'blob', object], options)).bytes;
+  const objects = { io, options: await runtimeGit(io, site.checks.options.places, target) };
   const stored: ReproductionFile[] = [];
   const committed: ReproductionFile[] = [];
   let cut: string | undefined;
   for (const file of await readReproductionFiles(io.blobs, kept)) {
+    const { path = file.path, names = [] } = kept.renamed?.find(({ from }) => from === file.path) ?? {};
     // A newer base may have changed the other tests of the file.
-    const content = await read(await storeMerged(io, options, file, kept.writtenFor, baseTree));
-    const current = await read(`${target.tree}:${file.path}`);
-    const known = new Set([...codeLines(await read(`${kept.writtenFor}:${file.path}`)), ...codeLines(current)]);
-    if (!codeLines(file.content).every((line) => known.has(line))) cut ??= file.path;
+    const content = path === file.path ? await mergeInto(objects, file, kept.writtenFor, baseTree) : file.content;
+    const asWritten = { path: file.path, names: names.map(({ from, to }) => ({ from: to, to: from })) };
+    const current = underName({ ...file, content: await readBlob(objects, target.tree, path) }, asWritten).content;
+    if (!hasAllLines(file.content, await readBlob(objects, kept.writtenFor, file.path), current)) cut ??= path;
     stored.push({ ...file, content });
     committed.push({ ...file, content: current });
   }
@@ -50,8 +49,9 @@ export async function rerunReproduction(
     if (!current.ok || !(await failsAsBefore(site, original.reproduction, current.reproduction)))
       return unusable(`its tests in ${edited.path} were weakened, and no longer fail without the change`);
   }
-  const { notRunByChecks } = kept;
-  return { ...tried, result: { ...tried.result, ...(notRunByChecks && { notRunByChecks }) } };
+  const { notRunByChecks, renamed } = kept;
+  const { paths } = asCommitted(tried.result, renamed);
+  return { ...tried, result: { ...tried.result, paths, ...(renamed && { renamed }), ...(notRunByChecks && { notRunByChecks }) } };
 }
 
 /** A file that does not load on the base, as when an added test imports a new name, fails with all of its tests. */
@@ -62,11 +62,4 @@ async function failsAsBefore(site: ReproductionSite, original: work.Reproduction
   return (await failures(original)).every((old) =>
     now.some(({ check, test }) => check === old.check && (test === null || old.test === null || test === old.test)),
   );
-}
-
-function codeLines(content: Buffer): string[] {
-  return content
-    .toString('latin1')
-    .split('\n')
-    .map((line) => line.trim());
 }

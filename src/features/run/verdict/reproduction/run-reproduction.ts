@@ -2,6 +2,8 @@
  * Runs a reproduction: first without the change, to establish that it fails, and then with the change.
  * The results are never cached by tree, because the reproduction's files are not part of any tree.
  */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
@@ -141,7 +143,7 @@ function testOutcomes(before: ReproductionRun, verdicts: readonly Verdict[], fai
  */
 function runInPrivateCheckout(
   { checks, target, baseline, io, probe }: ReproductionSite,
-  { command }: work.Reproduction,
+  { command, renamed = [] }: work.Reproduction,
   files: readonly ReproductionFile[],
   times: number,
   again: (verdicts: readonly Verdict[]) => boolean = () => true,
@@ -156,6 +158,9 @@ function runInPrivateCheckout(
   const wants = (spec: work.CheckSpec): boolean => (own === null ? spec.kind === 'tests' : spec === own);
   return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true }, io, async (checkout) => {
     await writeReproductionFiles(checkout.directory, files);
+    // The tests run under the names that their command knows. A committed copy would declare them a second time.
+    for (const { from, path } of renamed)
+      if (files.some((file) => file.path === from)) await rm(join(checkout.directory, path), { force: true, recursive: true });
     const runs: VerdictWithSpec[][] = [];
     do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
     while (runs.length < times && again(runs.at(-1)!));

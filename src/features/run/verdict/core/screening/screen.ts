@@ -45,6 +45,8 @@ import { ReviewReasons, Violations } from './violations.ts';
 export interface Change extends NewFiles {
   /** Set if claiming a file by name must not waive its review reasons. */
   readonly waivesNothing?: boolean;
+  /** Set if an edit outside the claims is a reason for review instead of a violation. */
+  readonly holdsUnclaimed?: boolean;
   /** The unified git diff. */
   readonly patch: string;
   /** Both versions of each file for which `needsContent` is true. A missing entry counts as unreadable. */
@@ -106,10 +108,11 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
   let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
+  const unclaimed = change.holdsUnclaimed === true ? review : violations;
 
   for (const path of paths) {
     if (/^\.skein(\/|$)/i.test(path)) violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);
-    else if (!isInsideClaims(path, paths, claims)) violations.add('outside-claim', path);
+    else if (!isInsideClaims(path, paths, claims)) unclaimed.add('outside-claim', path);
     const file = files.get(path);
     const versions = change.contents?.get(path) ?? UNREADABLE;
     const checkReasons = checkAlteringReasons(path, versions, use, file?.status !== 'modified' || pathsWithHookEdits.has(path));

@@ -1,0 +1,43 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { withRunnableChecks } from './runnable-checks.ts';
+
+let workspace;
+beforeAll(() => {
+  workspace = mkdtempSync(join(tmpdir(), 'skein-checks-'));
+  mkdirSync(join(workspace, 'node_modules/.bin'), { recursive: true });
+  mkdirSync(join(workspace, 'packages/my app'), { recursive: true });
+  writeFileSync(join(workspace, 'node_modules/.bin/runner'), '#!/bin/sh\necho "$1 in $PWD"\n', { mode: 0o755 });
+  writeFileSync(
+    join(workspace, 'package.json'),
+    JSON.stringify({ scripts: { test: 'runner all', lint: 'runner lint --watch' } }),
+  );
+});
+afterAll(() => rmSync(workspace, { recursive: true }));
+
+const line = (check) =>
+  withRunnableChecks({ workspace, task: { checks: [] }, checks: [{ directory: '', ...check }] }).checks[0].command;
+const output = (command) => execFileSync('sh', ['-c', command], { cwd: workspace, encoding: 'utf8' });
+
+it('names a package script by its usual call', () => {
+  expect(line({ name: 'npm test', command: 'runner all' })).toBe('npm test');
+});
+
+it('leaves a command alone that needs no package', () => {
+  expect(line({ command: 'node --test' })).toBe('node --test');
+});
+
+it.each([
+  [{ name: 'npm run lint', command: 'runner lint' }, /^lint in/],
+  [{ command: 'node -e 0 && runner second # why' }, /^second in/],
+  [{ command: 'runner part', directory: 'packages/my app' }, /^part in .*my app/],
+])('words %o so that it runs from the top', (check, expected) => {
+  expect(output(line(check))).toMatch(expected);
+});
+
+it("words a task's own checks too", () => {
+  expect(output(withRunnableChecks({ workspace, task: { checks: ['runner own'] } }).task.checks[0])).toMatch(/^own in/);
+});
