@@ -51,6 +51,7 @@ export { Resources } from './resources.ts';
 export {
   chosenRun,
   chosenRunForTask,
+  completeTaskIds,
   newestRunWithTask,
   readRunOrEarlier,
   runNumber,

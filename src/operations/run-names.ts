@@ -1,8 +1,10 @@
-/** Resolves a name that the user typed to a run number. */
+/** Resolves a name that the user typed to a run number or a task's id. */
 import type { Outcome } from '../platform/index.ts';
 import { refuse } from '../platform/problem.ts';
 import { shellWord } from '../core/kernel/shell-quote.ts';
 import type { Runs, TaskKind, TaskOutline } from './repo/index.ts';
+
+const MATCHES_SHOWN = 20;
 
 /** Parses a run name. `12`, `run/12` and `skein/12` are the same run. */
 export function runNumber(name: string): Outcome<string> {
@@ -53,6 +55,38 @@ export async function newestRunWithTask(runs: Runs, task: string): Promise<Outco
     if (read.value.view.tasks.some(({ spec }) => spec.id === task)) return { ok: true, value: run };
   }
   return { ok: true, value: null };
+}
+
+/**
+ * Completes each word that begins exactly one task id: of the named run, or else of all runs. Fails for one that begins several.
+ * A whole id of any run is never taken for a prefix, and neither is a number. Other words stay as they are.
+ */
+export async function completeTaskIds(
+  runs: Runs,
+  runName: string | null | undefined,
+  words: readonly string[],
+): Promise<Outcome<string[]>> {
+  if (words.length === 0) return { ok: true, value: [] };
+  const run = runName == null ? null : runNumber(runName);
+  if (run?.ok === false) return run;
+  const byRun = await (await import('./repo/open.ts')).listTaskIds(runs);
+  const all = new Set([...byRun.values()].flat());
+  const searched = run === null ? [...all] : (byRun.get(run.value) ?? []);
+
+  const ids: string[] = [];
+  for (const word of words) {
+    const isWhole = /^\d*$/.test(word) || all.has(word) || all.has(word.replace(/\.\d+$/, ''));
+    const matches = isWhole ? [] : searched.filter((id) => id.startsWith(word));
+    if (matches.length > 1)
+      return refuse(
+        'usage',
+        `${matches.length} task ids begin with ${word}`,
+        matches.slice(0, MATCHES_SHOWN),
+        'type more of the id',
+      );
+    ids.push(matches[0] ?? word);
+  }
+  return { ok: true, value: ids };
 }
 
 /** How a command finds the task that it was given without a run. */

@@ -128,7 +128,7 @@ describe('a confirmed change, chosen from three candidates', () => {
   it('is summarised with its evidence, and only the candidate that broke a check counts as rejected', () => {
     const text = runReportLines(summaryOf([chosen, task('old', 'Old')]), style).join('\n');
     expect(text).toContain(`
-      confirmed (best of 3); 0 of 1 requirement left to the reviewer
+      confirmed (best of 3); 1 of 1 requirement tested
       reproduction: 4 tests failed before and pass now
       31 of 31 changed lines ran; 3 of 3 reverted hunks and 6 of 6 mutants were caught
       attempts 3 and 5 differ on: pads (passed by attempt 3)

@@ -531,6 +531,10 @@ export interface TaskCheckout {
   readonly path: string;
   /** True if the checkout has edits that were not submitted yet, and was therefore left unchanged. */
   readonly hasEdits: boolean;
+  /** The shell commands to run in the checkout before its program: activating Python's environment, and the run's `setup:`. */
+  readonly setup?: readonly string[];
+  /** Problems with its dependencies. */
+  readonly notes?: readonly string[];
 }
 
 /** Options of `Runs.addTask` and `Runs.cancelTask`. */

@@ -9,7 +9,7 @@ import { failure, unwrap } from '../../platform/problem.ts';
 import { FLOW_HOST } from '../host-names.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
 import type { Runs } from '../repo/index.ts';
-import { chosenRun, newestRunWithTask } from '../run-names.ts';
+import { chosenRun, newestRunWithTask, completeTaskIds } from '../run-names.ts';
 import type { VerifyRequest, Verification, Explained } from '../types.ts';
 import type { Directory } from './directory.ts';
 
@@ -47,6 +47,7 @@ export async function prove(directory: Directory, ledger: string | null, index: 
  * - If a run is `named`, any other `subject` is looked up there.
  * - Otherwise it is tried as a task of the newest run, then as an idempotency key across all hosts, and then as a task of an
  * earlier run.
+ * - Last, it is tried as the prefix of a task's id.
  */
 export async function explain(runs: Runs, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
@@ -66,7 +67,8 @@ export async function explain(runs: Runs, subject: string, named: string | null)
       return { ...unwrap(messageExplanation), run: null };
     if (earlier?.ok === false) return unwrap<never>(earlier);
   }
-  return { ...unwrap(runExplanation), run };
+  const [id = subject] = runExplanation.ok ? [] : unwrap(await completeTaskIds(runs, named, [subject]));
+  return id === subject ? { ...unwrap(runExplanation), run } : explain(runs, id, named);
 }
 
 /** Resolves what the user typed to a run number or a ledger name. A plain name that is not a run is taken as a fleet's name. */

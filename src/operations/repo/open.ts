@@ -102,9 +102,16 @@ export function recordNotifications(runs: Runs, run: string, sent: Parameters<ty
 
 /** Lists the tasks that need a person: those of all runs, or of `only` one. */
 export async function listTasks(runs: Runs, only?: string): Promise<TaskList> {
+  return (await import('./task-list.ts')).readTaskList(siteOf(runs), only);
+}
+
+export async function listTaskIds(runs: Runs): Promise<Map<string, string[]>> {
+  return (await import('./task-list.ts')).readTaskIds(siteOf(runs));
+}
+
+function siteOf(runs: Runs): Site {
   const places = repositoryPlaces(runs.repository, process.env, runs.home);
-  const site = { io: { exec: direct }, repository: runs.repository, hasGit: true, places, halts: new Halts(places) };
-  return (await import('./task-list.ts')).readTaskList(sites.get(runs) ?? site, only);
+  return sites.get(runs) ?? { io: { exec: direct }, repository: runs.repository, hasGit: true, places, halts: new Halts(places) };
 }
 
 function createRuns(site: Site): Runs {

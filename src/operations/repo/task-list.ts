@@ -64,6 +64,20 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
   };
 }
 
+/** By run, the ids of its tasks without their follow-ups. */
+export async function readTaskIds(site: Site): Promise<Map<string, string[]>> {
+  const ids = new Map<string, string[]>();
+  for (const run of await storedRunNumbers(site)) {
+    const outline = await readOutline(site, run);
+    if (outline.ok)
+      ids.set(
+        run,
+        outline.value.tasks.map(({ original }) => original),
+      );
+  }
+  return ids;
+}
+
 /** A failure is settled once the same task has been given again. */
 function sameTaskKey({ original, title }: TaskOutline): string {
   return `${original} ${title}`;

@@ -1,6 +1,13 @@
 /** Finds the tasks that the arguments of `skein review`, `approve`, `reject`, `land` and `pr` name. */
 import type { Runs } from '../../operations/repo/index.ts';
-import { chosenRun, chosenRunForTask, newestRunWithTask, runNumber, type TaskSearch } from '../../operations/run-names.ts';
+import {
+  chosenRun,
+  chosenRunForTask,
+  newestRunWithTask,
+  runNumber,
+  type TaskSearch,
+  completeTaskIds,
+} from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import { dismissedTasks, newestTasks } from '../../features/run/delivery/dismissals.ts';
@@ -37,12 +44,14 @@ export async function namedTasks(runs: Runs, words: readonly string[], search: T
     (words.length > 1 ||
       (await runs.list()).some((row) => row.run === first.value) ||
       (await newestRunWithTask(runs, words[0]!).then((found) => !found.ok || found.value === null)));
-  const run = await (isRunNamed ? chosenRun(runs, words[0]) : chosenRunForTask(runs, undefined, words[0], search));
+  const completed = await completeTaskIds(runs, isRunNamed ? words[0] : null, words.slice(isRunNamed ? 1 : 0));
+  if (!completed.ok) return completed;
+  const ids = [...new Set(completed.value)];
+  const run = await (isRunNamed ? chosenRun(runs, words[0]) : chosenRunForTask(runs, undefined, ids[0], search));
   if (!run.ok) return run;
   const read = await runs.read(run.value);
   if (!read.ok) return read;
   const { view } = read.value;
-  const ids = [...new Set(words.slice(isRunNamed ? 1 : 0))];
   const all = view.tasks.map(({ spec }) => spec.id);
   const unknown = ids.find((id) => !all.includes(id));
   if (unknown === undefined) return { ok: true, value: { run: run.value, view, ids, isRunNamed } };

@@ -26,7 +26,7 @@ interface Labelled {
 
 /**
  * Turns a phrase of `completionText` into what people read, which starts with the label: for example "unproven: no regression" or
- * "confirmed; 1 of 3 requirements left to the reviewer".
+ * "confirmed; 2 of 3 requirements tested".
  */
 export function labelText(completion: string, evidence?: Labelled): string {
   if (completion === '') return '';
@@ -34,21 +34,45 @@ export function labelText(completion: string, evidence?: Labelled): string {
   const { verifiedByAuthor } = evidence ?? {};
   const author = `the change's own author ${verifiedByAuthor === true ? 'wrote' : 'may have written'} the test`;
   return [
-    label === 'unverified' ? `unproven: ${completion.replace('; completion not verified', '')}` : completion,
+    label === 'unverified' ? `unproven: ${completion.replace('; completion not verified', '')}` : withChecksOnce(completion),
     label === 'verified' && verifiedByAuthor !== false ? author : '',
-    requirementsLeftText(evidence),
+    requirementsTestedText(evidence),
   ]
     .filter((part) => part !== '')
     .join('; ');
 }
 
-/** Says how many of the task's requirements no test covers. Empty without a reproduction; one without a list covers the task. */
+/** Shortens "verified by npm test: a, npm test: b" to "verified by npm test: a, b". */
+function withChecksOnce(completion: string): string {
+  const shorter = completion.replace(/(^verified by |, )(.+?: )(.*?), \2/, '$1$2$3, ');
+  return shorter === completion ? completion : withChecksOnce(shorter);
+}
+
+/** Says how many of the task's requirements have tests. Empty without a reproduction. */
+export function requirementsTestedText(evidence: Labelled | undefined): string {
+  const statuses = requirementStatuses(evidence);
+  if (statuses.length === 0) return '';
+  const tested = statuses.filter((status) => status !== 'left').length;
+  const failing = statuses.filter((status) => status === 'failing').length;
+  return `${requirementShare(tested, statuses.length)} tested${failing === 0 ? '' : `, ${failing} failing`}`;
+}
+
+/** The fixed phrase of the trailer `Skein-Requirements`, which counts the requirements that no test covers. */
 export function requirementsLeftText(evidence: Labelled | undefined): string {
+  const statuses = requirementStatuses(evidence);
+  const left = statuses.filter((status) => status === 'left').length;
+  return statuses.length === 0 ? '' : `${requirementShare(left, statuses.length)} left to the reviewer`;
+}
+
+/** A reproduction without a list covers the task as one requirement. */
+function requirementStatuses(evidence: Labelled | undefined): string[] {
   const { status = 'missing', requirements } = evidence?.reproduction ?? {};
-  if (requirements === undefined && status === 'missing') return '';
-  const total = requirements?.length ?? 1;
-  const left = requirements?.filter((requirement) => requirement.status === 'left').length ?? 0;
-  return `${left} of ${total} ${total === 1 ? 'requirement' : 'requirements'} left to the reviewer`;
+  if (requirements !== undefined) return requirements.map((requirement) => requirement.status);
+  return status === 'missing' ? [] : [status === 'fails' ? 'failing' : 'shown'];
+}
+
+function requirementShare(count: number, total: number): string {
+  return `${count} of ${total} ${total === 1 ? 'requirement' : 'requirements'}`;
 }
 
 /** The label that a phrase of `completionText` states, for a stored result that has only the phrase. */

@@ -82,7 +82,7 @@ export function replyToTask(
 export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
   return catchProblem(async () => {
     const { view } = unwrap(await site.read());
-    return openCheckout(site, view.run, findTask(view, task));
+    return openCheckout(site, view, findTask(view, task));
   });
 }
 

@@ -4,9 +4,9 @@
  * so that neither side's changes are lost.
  */
 import { existsSync } from 'node:fs';
-import { copyFile, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { copyFile, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
@@ -14,8 +14,10 @@ import { buildCommit, writeCommit } from '../../../shared/workspace/repository/c
 import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
 import { taskSlug } from '../../../shared/workspace/repository/names.ts';
 import type { GitIo } from '../../../shared/workspace/index.ts';
-import type { TaskCheckout } from '../types.ts';
+import type { RunView, TaskCheckout } from '../types.ts';
 import { asUser } from './as-user.ts';
+import type { Preparation } from './checkout-dependencies.ts';
+import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 
 export interface CheckoutSite {
   readonly io: GitIo;
@@ -31,17 +33,37 @@ export interface Edits {
 }
 
 /** Creates the checkout, or updates an existing one if it has no new edits. */
-export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<TaskCheckout> {
+export async function openCheckout(site: CheckoutSite, view: RunView, task: work.TaskRecord): Promise<TaskCheckout> {
+  const { run } = view;
   const { path, ref } = checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
   const { commit } = latestWork(run, task);
   if (existsSync(path)) {
-    if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true };
+    if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true, ...(await readPreparation(path)).last?.result };
     // Stage everything, so that the checkout below also removes new files that were already submitted.
-    await git(path, 'add', '--all');
+    await stageAll([], path);
     await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
   } else await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
   await git(site.repository, 'update-ref', ref, commit);
-  return { path, hasEdits: false };
+  return { path, hasEdits: false, ...(await prepare(site, view, path, commit)) };
+}
+
+/** Provides the dependencies once for each commit, so that opening the task again keeps what the person has installed. */
+async function prepare(site: CheckoutSite, view: RunView, path: string, commit: string): Promise<Preparation> {
+  const { file, last } = await readPreparation(path);
+  if (last?.commit === commit) return last.result;
+  for (const entry of (await git(path, 'ls-files', '-z', '--others', '--directory')).split('\0'))
+    if (basename(entry) === 'node_modules') await rm(join(path, entry), { recursive: true, force: true });
+  const result = await (await import('./checkout-dependencies.ts')).provideCheckout(site, view, path, dirname(file));
+  // A copied file that this commit does not ignore would be handed in as an edit.
+  await git(path, 'clean', '--quiet', '--force', '-d', '--exclude=node_modules');
+  await writeAtomic(file, JSON.stringify({ commit, result }));
+  return result;
+}
+
+async function readPreparation(path: string) {
+  const file = join(await git(path, 'rev-parse', '--absolute-git-dir'), 'skein-prepared.json');
+  const last = existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as { commit: string; result: Preparation }) : null;
+  return { file, last };
 }
 
 /**
@@ -119,12 +141,18 @@ async function editedTree(path: string, ref: string): Promise<string | null> {
   try {
     const index = join(scratch, 'index');
     await copyFile(await git(path, 'rev-parse', '--path-format=absolute', '--git-path', 'index'), index);
-    await gitWith([`GIT_INDEX_FILE=${index}`], path, ['add', '--all']);
+    await stageAll([`GIT_INDEX_FILE=${index}`], path);
     const tree = await gitWith([`GIT_INDEX_FILE=${index}`], path, ['write-tree']);
     return tree === (await git(path, 'rev-parse', `${ref}^{tree}`)) ? null : tree;
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+/** Installed packages are no edits, even in a project that does not ignore them yet. */
+async function stageAll(variables: readonly string[], path: string): Promise<void> {
+  await gitWith(variables, path, ['add', '--update']);
+  await gitWith(variables, path, ['add', '--all', '--', ':/', ':(exclude,glob)**/node_modules/**']);
 }
 
 function git(cwd: string, ...args: readonly string[]): Promise<string> {

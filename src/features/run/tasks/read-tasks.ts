@@ -14,6 +14,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import type { RunRequest } from '../types.ts';
 import { decodeText } from './decode-text.ts';
 import { readFolder } from './task-folder.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 
 export interface Tasks {
   readonly list: readonly work.TaskSpec[];
@@ -49,7 +50,14 @@ export async function readTasks(
     const parsed = read.value;
     if (!parsed.ok) {
       const details = parsed.problems.map((problem) => formatProblem(problem, shown));
-      return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
+      const mayBeProse = !isPiped && /\.(?:md|markdown|txt|rst|adoc)$/i.test(path);
+      const draft = mayBeProse ? `. To draft tasks from a specification: skein plan --from ${shellWord(shown)}` : '';
+      return refuse(
+        'missing',
+        `${shown} cannot be used as a task file`,
+        details,
+        `correct ${shown}; nothing was started${draft}`,
+      );
     }
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);

@@ -14,7 +14,12 @@ import type { Env } from './query-tool.ts';
  */
 export async function withAgentPython(
   variables: Readonly<Record<string, string>>,
-  { clone, source, setup }: { readonly clone: string; readonly source: string; readonly setup: string | null },
+  {
+    clone,
+    source,
+    setup,
+    gitDirectory = join(clone, '.git'),
+  }: { readonly clone: string; readonly source: string; readonly setup: string | null; readonly gitDirectory?: string },
   env: Env = process.env,
 ): Promise<Readonly<Record<string, string>>> {
   const manifests = (await projectFiles(clone)).filter((path) => /(?:^|\/)(?:pyproject\.toml|Pipfile)$/.test(path));
@@ -25,8 +30,8 @@ export async function withAgentPython(
     : await pythonEnvironment(source, directory, env);
   if (venv === null) return variables;
   // The hook is kept in `.git`, which the agent can read and which is no part of its change.
-  const needsHook = (await editableSites(venv, source)).length > 0 && existsSync(join(clone, '.git'));
-  const hook = needsHook ? await editableHook(clone, source, join(clone, '.git')) : null;
+  const needsHook = (await editableSites(venv, source)).length > 0 && existsSync(gitDirectory);
+  const hook = needsHook ? await editableHook(clone, source, gitDirectory) : null;
   return {
     ...activation(venv),
     PATH: [join(venv, 'bin'), userPath(env)].join(delimiter),

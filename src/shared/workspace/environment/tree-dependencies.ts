@@ -32,7 +32,9 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
     online: request.online || request.setup !== null,
     env: request.env ?? process.env,
     files: await projectFiles(clone),
-    ...((await needsCopies(request.sandbox)) ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) } : {}),
+    ...(request.isUnconfined === true || (await needsCopies(request.sandbox))
+      ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) }
+      : {}),
   };
   const parts: Partial<TreeDependencies>[] = [];
   for (const installer of [provideNode, provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers])

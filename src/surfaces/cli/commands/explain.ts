@@ -43,8 +43,9 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
   const text: Reply['text'] = (style) => {
     // A subject that only Skein's own agents handled has no story.
     const story = isHalt || flags.on('trace') ? [] : storyOf(explained);
-    const title = task === undefined ? '' : titleBeside(subject, task.spec.title);
-    const heading = [style.paint('strong', clean(subject)), title, `${run === null ? '' : `in run ${run}, `}from ${iso(start)}`];
+    const name = task?.spec.id ?? subject;
+    const title = task === undefined ? '' : titleBeside(name, task.spec.title);
+    const heading = [style.paint('strong', clean(name)), title, `${run === null ? '' : `in run ${run}, `}from ${iso(start)}`];
     return [
       heading.filter((part) => part !== '').join('  '),
       ...(story.length === 0 ? traceLines(lines, isHalt, style) : story.flatMap((one) => passageLines(one, start, style))),

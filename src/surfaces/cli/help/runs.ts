@@ -325,7 +325,7 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: 'List the tasks and fleet messages that need you',
     description: [
-      'Lists the held changes, questions, failed tasks and ready changes of all runs. For a task that you name, it shows the change.',
+      'Lists the held changes, questions, failed tasks and ready changes of all runs. For a task that you name, it shows the change of all its rounds. Name a follow-up, such as `parser.2`, for that round alone.',
       `A change is held for review when its checks pass but it also alters how it is judged, for example by editing a test. This command shows each held change with its reasons, and the diff if you name the task or only one change is held. ${NEWEST}`,
       `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
     ],
@@ -405,7 +405,7 @@ export const REVIEW: Commands = {
     argumentsMax: 2,
     summary: "Get a checkout of a task's work to edit",
     description: [
-      `Prints the path of a git worktree with the task's latest change. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
+      `Prints the path of a git worktree with the task's latest change and its dependencies. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
     ],
     flags: {},
     examples: [['skein open parser', 'Look at the work of one task']],

@@ -1,7 +1,7 @@
 /** Resolves the task that a command was given. If several runs have one that fits, a person at a terminal is asked. */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import { chosenRunForTask, describeFit, runNumber, type TaskSearch } from '../../../operations/run-names.ts';
+import { chosenRunForTask, describeFit, runNumber, type TaskSearch, completeTaskIds } from '../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
@@ -50,9 +50,7 @@ export async function chosenTask(
   // run.
   const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
   const runs = unwrap(await surface.openRuns(repository));
-  return {
-    runs,
-    run: unwrap(await chosenRunForTask(runs, words.at(-2) ?? checkoutRun, task, { ask: askWhichTask(surface) })),
-    task,
-  };
+  const runName = words.at(-2) ?? checkoutRun;
+  const [id = task] = unwrap(await completeTaskIds(runs, runName, [task]));
+  return { runs, run: unwrap(await chosenRunForTask(runs, runName, id, { ask: askWhichTask(surface) })), task: id };
 }

@@ -1,7 +1,7 @@
 /** Resolves the arguments `[run] [task...]` of `skein land` and `skein pr`. */
 import { withRelatedTasks } from '../../../features/run/delivery/task-selection.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import { chosenRun, runNumber } from '../../../operations/run-names.ts';
+import { chosenRun, runNumber, completeTaskIds } from '../../../operations/run-names.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { namedTasks } from '../../shared/held-tasks.ts';
@@ -18,7 +18,8 @@ export async function tasksToDeliver(
   surface: Surface,
   withRelated = true,
 ): Promise<{ readonly run: string; readonly ids: readonly string[] }> {
-  if (words.length === 0 || runNumber(words[0]!).ok) return { run: unwrap(await chosenRun(runs, words[0])), ids: words.slice(1) };
+  if (words.length === 0 || runNumber(words[0]!).ok)
+    return { run: unwrap(await chosenRun(runs, words[0])), ids: unwrap(await completeTaskIds(runs, words[0], words.slice(1))) };
   const { run, view, ids } = unwrap(await namedTasks(runs, words, { kinds: ['ready'], ask: askWhichTask(surface) }));
   return { run, ids: withRelated ? withRelatedTasks(view, ids) : ids };
 }

@@ -255,7 +255,7 @@ function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
       ...unusableOutputLines(problem).map((line) => `        ${clean(line)}`),
     ]),
     ...wrapped(notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `))).slice(0, NOTES_SHOWN)),
-    ...wrapped(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
+    ...wrapped(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${withCheckOnce(flaky).join(', ')}`]),
   ];
 }
 
@@ -322,11 +322,26 @@ function reasons(attempt: Attempt, style: Style): string[] {
     return beside(style, `      ${style.paint('alarm', 'failed')}  `, 14, clean(attempt.failure.split('\n')[0]!), DETAIL_LINES);
   }
   const first = attempt.violations.slice(0, VIOLATIONS_SHOWN);
-  const shown = first.flatMap(({ rule, detail }) =>
-    beside(style, `      ${style.paint('alarm', ruleName(rule))}  `, 8 + ruleName(rule).length, clean(detail), DETAIL_LINES),
+  const details = withCheckOnce(first.map(({ detail }) => detail));
+  const shown = first.flatMap(({ rule }, at) =>
+    beside(
+      style,
+      `      ${style.paint('alarm', ruleName(rule))}  `,
+      8 + ruleName(rule).length,
+      clean(details[at]!),
+      DETAIL_LINES,
+    ),
   );
   const more = attempt.violations.length - first.length;
   return more > 0 ? [...shown, `      ${style.paint('dim', `and ${more} more`)}`] : shown;
+}
+
+/** Of consecutive texts that start with the same `check: `, only the first keeps it. */
+function withCheckOnce(texts: readonly string[]): string[] {
+  return texts.map((text, at) => {
+    const [check = ''] = /^.+?: /.exec(texts[at - 1] ?? '') ?? [];
+    return text.startsWith(check) ? text.slice(check.length) : text;
+  });
 }
 
 /**

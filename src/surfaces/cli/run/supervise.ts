@@ -215,9 +215,11 @@ async function closeNotifier(notifier: Notifier, runs: Runs, run: string): Promi
  * Warns if changes landed although nothing passed at the start, not even a single test. The checks could then not have detected a
  * regression.
  */
-function uncheckedWarning({ run }: RunView): string[] {
+function uncheckedWarning({ run, tasks }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];
   if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];
+  const hasPassed = tasks.some(({ state, verdicts }) => state === 'landed' && verdicts.some(({ status }) => status === 'green'));
+  if (run.baseline.verdicts.length === 0 && hasPassed) return ['the checks came with the tasks themselves, so review them too'];
   const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
   return [`${why}, so the changes are largely unchecked; review them before you use them`];
 }

@@ -22,13 +22,13 @@ const statuses = ({ evidence }) => evidence.reproduction.requirements.map(({ sta
 const runWith = (top, author, fixer, ...args) => run(top, '--agent', fixer.command, '--reproduce', author.command, ...args);
 
 describe('the requirements of a task', () => {
-  it('are shown, or left to the reviewer, and the label says how many are left', async () => {
+  it('are shown, or left to the reviewer, and the label says how many are tested', async () => {
     const top = project();
     const { task } = await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', FIX));
     expect([task.completion, statuses(task)]).toEqual(['confirmed', ['shown', 'shown', 'left', 'left', 'left']]);
     expect(task.evidence.reproduction.notRunByChecks).toBeUndefined();
     const { out } = await runCli(['runs', 'show', '1'], true, { cwd: top });
-    expect(out).toContain('confirmed; 3 of 5 requirements left to the reviewer');
+    expect(out).toContain('confirmed; 2 of 5 requirements tested');
     expect(out).toContain('left to the reviewer: the README says so (it is prose)');
     expect(git(top, 'log', '-1', 'skein/1')).toContain('Skein-Requirements: 3 of 5 requirements left to the reviewer');
   });

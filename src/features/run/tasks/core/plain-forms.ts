@@ -60,7 +60,7 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
     for (const heading of chosen)
       diagnostics.note(
         heading.line,
-        'headings are read as tasks, with their sections as text; write `- [ ]` items or use --read-as bullets to override this',
+        'headings are read as tasks, with their sections as text; write `- [ ]` items or use --read-as bullets to override this, or skein plan --from for a specification',
       );
   }
   // When headings are the tasks, treat any remaining list as text.

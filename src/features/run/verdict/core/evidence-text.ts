@@ -15,6 +15,9 @@ const NAMED = { brief: 2, normal: 3, full: 10 } as const;
 export type EvidenceDetail = keyof typeof NAMED;
 /** What to say instead for a landed change that has no evidence record. */
 export const NOT_MEASURED = 'test strength not measured';
+/** The stored reasons for a measurement that nobody asked for. Only JSON lists those. */
+export const NEEDS_FULL = 'they are tried with --evidence full';
+export const SWITCHED_OFF = 'it is switched off';
 
 type Described = work.Measurements & Pick<work.Evidence, 'candidates'>;
 
@@ -27,7 +30,7 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
     ...(withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : []),
     ...requirementLines(evidence.reproduction?.requirements ?? []),
     ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
-    ...strengthLines(evidence, detail),
+    ...strengthLines(withoutUnrequested(evidence), detail),
     ...differenceLines(evidence.candidates, NAMED[detail]),
   ].map(oneLine);
 }
@@ -35,7 +38,7 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
 /** Only the gaps in the evidence: a failing reproduction, the requirements and the code that no test checks, and what was not measured. */
 export function uncheckedLines(measured: work.Measurements | undefined): string[] {
   if (measured === undefined) return [NOT_MEASURED];
-  const { reproduction, hunks, notMeasured } = measured;
+  const { reproduction, hunks, notMeasured } = withoutUnrequested(measured);
   const failing = reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
   const open = requirementLines((reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown'));
   const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
@@ -60,6 +63,10 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
     ...(reproduction?.correction === undefined ? [] : [correctionLines(reproduction.correction, NAMED.normal).join(' ')]),
     ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.full), ...(isUnknown ? [COVERAGE_UNKNOWN] : [])]),
   ];
+}
+
+function withoutUnrequested(measured: work.Measurements): work.Measurements {
+  return { ...measured, notMeasured: measured.notMeasured.filter(({ why }) => why !== NEEDS_FULL && why !== SWITCHED_OFF) };
 }
 
 function reproductionLines(reproduction: work.ReproductionResult | undefined, named: number): string[] {

@@ -17,14 +17,13 @@ import { FaultRunner, type Suite, totalDuration } from './fault-runner.ts';
 import { limitingEachProgram } from './program-limits.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW, TimeBudget } from './time-budget.ts';
 import { type Faults, listFaults, markUnreached, tryFaults } from './try-faults.ts';
+import { NEEDS_FULL, SWITCHED_OFF } from '../core/evidence-text.ts';
 
 /** A reproduction that passes with the change: its files, and the checks that run it, with their verdicts. */
 export interface PassingReproduction {
   readonly files: readonly ReproductionFile[];
   readonly verdicts: readonly VerdictWithSpec[];
 }
-
-export const NEEDS_FULL = 'they are tried with --evidence full';
 
 const REASON_CHARS_MAX = 160;
 const CHECKS_NAMED = 10;
@@ -38,7 +37,7 @@ export async function measureTestStrength(
   { parent, depth }: Omit<work.EvidenceRequest, 'reproduction'>,
   reproduction: PassingReproduction | null,
 ): Promise<work.TestStrength> {
-  if (depth === 'off') return nothingMeasured('it is switched off');
+  if (depth === 'off') return nothingMeasured(SWITCHED_OFF);
   try {
     const shared = sharedVerdicts(runs);
     const checksMs = totalDuration(shared.length > 0 ? shared : runs.accepted.taskChecks);

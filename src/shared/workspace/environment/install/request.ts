@@ -24,6 +24,8 @@ export interface DependencyRequest {
   readonly passEnv?: readonly string[];
   /** True for an agent's workspace, where the agent may run a package manager. */
   readonly isWorkspace?: boolean;
+  /** True if programs will run in the checkout without the sandbox, so that it needs private copies of the packages. */
+  readonly isUnconfined?: boolean;
 }
 
 /** Why the checkout does not have the dependencies that it declares. */

@@ -5,7 +5,7 @@
  * An attempt is identified by its task and its `fence`, a number that increases with each attempt.
  */
 import type { Runs } from '../../../../operations/repo/index.ts';
-import { chosenRun, newestRunWithTask, runNumber } from '../../../../operations/run-names.ts';
+import { chosenRun, newestRunWithTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { operate } from '../../deployment.ts';
@@ -52,7 +52,7 @@ export async function logsCommand(given: Parsed, surface: Surface): Promise<Exit
   const [word = null, only] = flags.words;
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
-    const selected = runs && (await selectRunAndTask(runs, flags.words, false));
+    const selected = runs && (await selectExactly(runs, flags.words, false));
     // Arguments that name no run, and no task of the newest run, may name a fleet or flow.
     const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
     if (logs !== null) return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
@@ -81,10 +81,15 @@ async function printRun({ repository }: Runs, selected: Selection, flags: Parsed
 }
 
 /** Resolves `[run] [task]`. A single argument names a run if it exists, and otherwise a task, in the newest run that has it. */
-export async function selectRunAndTask(
+export async function selectRunAndTask(runs: Runs, words: readonly string[]): Promise<Outcome<Selection>> {
+  const completed = await completeTaskIds(runs, words.at(-2), words.slice(-1));
+  return completed.ok ? selectExactly(runs, [...words.slice(0, -1), ...completed.value], true) : completed;
+}
+
+async function selectExactly(
   runs: Runs,
   [first, second]: readonly string[],
-  searchesEarlierRuns = true,
+  searchesEarlierRuns: boolean,
 ): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
     const run = await chosenRun(runs, word);

@@ -3,18 +3,20 @@ import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean } from '../../../shared/terminal.ts';
+import { clean, wrap } from '../../../shared/terminal.ts';
 import { chosenTask } from '../chosen-task.ts';
 
 export async function openCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const { runs, run, task } = await chosenTask('open', flags, surface);
-  const { path, hasEdits } = unwrap(await runs.open(run, task));
+  const { path, hasEdits, setup = [], notes = [] } = unwrap(await runs.open(run, task));
   const next = `skein reply ${run} ${shellWord(task)}`;
   return {
-    document: { schema: 'skein.checkout.v1', run, task, path, hasEdits, next },
+    document: { schema: 'skein.checkout.v1', run, task, path, hasEdits, setup, notes, next },
     text: (style) => [
       clean(path),
       ...(hasEdits ? ['it has edits that are not handed in yet, so it was left as it is'] : []),
+      ...notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0)),
+      ...(setup.length === 0 ? [] : [`before you run the program there: ${clean(setup.join(' && '))}`]),
       `${style.paint('dim', 'next:')}  edit the files there, then hand them in: ${clean(next)}`,
     ],
   };

@@ -1,6 +1,6 @@
 /** `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks. */
 import type { Runs } from '../../../../operations/repo/index.ts';
-import { chosenRunForTask, runNumber } from '../../../../operations/run-names.ts';
+import { chosenRunForTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
 import { namedTasks } from '../../../shared/held-tasks.ts';
 import { askWhichTask } from '../chosen-task.ts';
 import { parseReadingOptions } from '../../config/config.ts';
@@ -18,8 +18,9 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const [action, word = ''] = flags.words;
   if (action === 'dismiss') return dismiss(runs, flags, surface);
+  const [cancelled] = unwrap(await completeTaskIds(runs, flags.text('run'), action === 'cancel' ? [word] : []));
   const run = unwrap(
-    await chosenRunForTask(runs, flags.text('run'), action === 'cancel' ? word : undefined, {
+    await chosenRunForTask(runs, flags.text('run'), cancelled, {
       kinds: ['working', 'question', 'change'],
       ask: askWhichTask(surface),
     }),
@@ -46,8 +47,8 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   }
   const lists = { needs: flags.all('needs'), files: flags.all('files'), capabilities: flags.all('capability') };
   const done = unwrap(
-    await (action === 'cancel'
-      ? runs.cancelTask(run, word)
+    await (cancelled !== undefined
+      ? runs.cancelTask(run, cancelled)
       : runs.addTask(run, { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) }, { wait })),
   );
   const task = taskDocument(run, done);
@@ -65,9 +66,10 @@ async function dismiss(runs: Runs, flags: Parsed, surface: Surface): Promise<Rep
   const words = flags.words.slice(1);
   const isRunFirst = words.length > 1 && flags.text('run') === null && runNumber(words[0]!).ok;
   const found: { readonly run: string; readonly task: string }[] = [];
-  for (const task of words.slice(isRunFirst ? 1 : 0)) {
+  const runName = isRunFirst ? words[0] : flags.text('run');
+  for (const task of unwrap(await completeTaskIds(runs, runName, words.slice(isRunFirst ? 1 : 0)))) {
     const search = { kinds: ['question', 'change', 'failed', 'ready'] as const, ask: askWhichTask(surface) };
-    const run = unwrap(await chosenRunForTask(runs, isRunFirst ? words[0] : flags.text('run'), task, search));
+    const run = unwrap(await chosenRunForTask(runs, runName, task, search));
     found.push({ run, task: unwrap(await namedTasks(runs, [run, task], {})).ids[0]! });
   }
   for (const { run, task } of found) unwrap(await runs.dismissTask(run, task, { by: surface.env['SKEIN_ON_BEHALF_OF'] ?? '' }));

@@ -10,7 +10,7 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
-import { requirementsLeftText } from '../../../../core/protocol/runs/completion.ts';
+import { requirementsTestedText } from '../../../../core/protocol/runs/completion.ts';
 import { dismissedTasks, originalId } from '../../../../features/run/delivery/dismissals.ts';
 import { listedRequirements } from '../../../../features/run/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
@@ -203,7 +203,7 @@ export const RUN_ROUTES: readonly Route[] = [
         text: task.spec.text,
         files: task.spec.claims,
         needsReview: task.needsReview ?? [],
-        standing: task.state === 'held' ? requirementsLeftText(task.evidence) : landedStatusText(summary),
+        standing: task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
         evidence: taskEvidenceLines(summary, 'full'),
         reproduction: await readReproduction(fleet.repository, params.run, task, summary),
         notes: [
