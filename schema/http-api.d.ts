@@ -2258,6 +2258,8 @@ export interface components {
             readonly heldFor: readonly string[];
             /** @description Whether it has tests of the task's reproduction */
             readonly isReproduction: boolean;
+            /** @description Whether it is a long change of a lock file, which a review shows on request */
+            readonly isFolded: boolean;
             /** @description Whether its diff marks lines that no test checks */
             readonly hasUncheckedLines: boolean;
         };
@@ -3065,6 +3067,16 @@ export interface components {
                 /** @description Positions in `items` */
                 readonly needs: readonly number[];
             }[];
+        };
+        /**
+         * GroupedCounts
+         * @description The numbers of tasks, with a task and its follow-ups counted once
+         */
+        readonly GroupedCounts: {
+            readonly tasks: number;
+            readonly landed: number;
+            readonly onRunBranch: number;
+            readonly onUserBranch: number;
         };
         /** Halt */
         readonly Halt: {
@@ -3995,6 +4007,7 @@ export interface components {
             readonly landedOn: components["schemas"]["RunLanding"] | null;
             /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
             readonly onlyOnRunBranch: number;
+            readonly grouped: components["schemas"]["GroupedCounts"];
             readonly columns: components["schemas"]["BoardCounts"];
             /** @description The URLs of those that `skein pr` has opened */
             readonly pullRequests: readonly string[];
@@ -4105,6 +4118,7 @@ export interface components {
             readonly landedOn: components["schemas"]["RunLanding"] | null;
             /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
             readonly onlyOnRunBranch: number;
+            readonly grouped: components["schemas"]["GroupedCounts"];
             /** @description In millionths of a USD */
             readonly cost: number | "unknown";
             /**
@@ -4398,14 +4412,28 @@ export interface components {
                 readonly text: string;
                 readonly at: string;
             }[];
+            /** @description `messages`, with the agent's last words in each round */
+            readonly conversation: readonly {
+                /** @enum {string} */
+                readonly from: "agent" | "person";
+                readonly by: string;
+                readonly text: string;
+                readonly at: string;
+            }[];
+            /** @description The ids of the original task and its follow-ups, oldest first */
+            readonly rounds: readonly string[];
             readonly next: string;
         };
         /** TaskAttempt */
         readonly TaskAttempt: {
             readonly attempt: number;
+            /** @description The id of its round */
+            readonly task: string;
+            /** @description Its conflict, with the files and the other tasks, or empty */
+            readonly conflict: string;
             readonly agent: string;
             readonly outcome: string;
-            /** @description `reproduction`, `candidate 2 of 3` or empty */
+            /** @description `reproduction`, `resolution`, `candidate 2 of 3` or empty */
             readonly role: string;
             readonly label: ("confirmed" | "verified" | "unverified") | null;
             /** @description The measurements of its change, if it was assessed */
@@ -4626,7 +4654,7 @@ export interface components {
         readonly WaitingTask: {
             readonly run: string;
             readonly task: string;
-            /** @description The task itself, or the follow-up that the other fields describe */
+            /** @description The task itself, or its latest follow-up */
             readonly latest: string;
             readonly title: string;
             readonly agent: string;
@@ -7057,6 +7085,7 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
+                readonly grouped?: boolean;
                 readonly state?: string;
                 readonly search?: string;
                 readonly around?: string;
@@ -7112,6 +7141,7 @@ export interface operations {
     readonly getTaskGraph: {
         readonly parameters: {
             readonly query?: {
+                readonly grouped?: boolean;
                 readonly state?: string;
                 readonly search?: string;
                 readonly around?: string;
@@ -7139,7 +7169,9 @@ export interface operations {
     };
     readonly getTask: {
         readonly parameters: {
-            readonly query?: never;
+            readonly query?: {
+                readonly grouped?: boolean;
+            };
             readonly header?: never;
             readonly path: {
                 readonly run: string;
@@ -7167,6 +7199,7 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
+                readonly grouped?: boolean;
                 readonly column?: "queued" | "working" | "needs-you" | "not-done" | "done";
                 readonly run?: string;
                 readonly search?: string;
@@ -7369,6 +7402,7 @@ export interface operations {
                 readonly cursor?: string;
                 readonly limit?: number;
                 readonly heldFirst?: boolean;
+                readonly cumulative?: boolean;
             };
             readonly header?: never;
             readonly path: {
@@ -7397,6 +7431,7 @@ export interface operations {
             readonly query: {
                 readonly path: string;
                 readonly cursor?: string;
+                readonly cumulative?: boolean;
                 readonly whole?: boolean;
             };
             readonly header?: never;

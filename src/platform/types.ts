@@ -43,6 +43,8 @@ export interface Explanation {
   readonly left: number;
   /** The record of the subject, if it is a task. */
   readonly task?: work.TaskRecord;
+  /** With `task`, the ids of its follow-ups. */
+  readonly followUps?: readonly string[];
   /** With `task`, how the run's records differ from its ledger. */
   readonly mismatches?: readonly string[];
 }

@@ -133,6 +133,7 @@ export {
   reproductionPaths,
   fileListText,
   listedRequirements,
+  isLockFile,
   taskContent,
   taskLabel,
   type Labelled,
@@ -168,3 +169,13 @@ export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';
 export { agentsOnPath } from '../../shared/agents/index.ts';
 export { isPerson } from './agents/core/revisions.ts';
+export { countTasks, currentRound, groupRounds, lastCommittedRound, roundsOf, wholeTask, wholeTasks } from './task-rounds.ts';
+export {
+  changeParts,
+  type ChangeSize,
+  changeSize,
+  isComposite,
+  readChangeSizes,
+  readTaskChange,
+  type TaskChange,
+} from './history/task-change.ts';

@@ -119,6 +119,8 @@ export interface RunRow {
   readonly startedAt: number;
   readonly tasks: number;
   readonly landed: number;
+  /** If the run has follow-ups: `tasks` and `landed` with a task and its follow-ups counted once. */
+  readonly grouped?: { readonly tasks: number; readonly landed: number };
   readonly branch: string;
   /** Absent if the run is unreadable. */
   readonly cost?: RunCost;

@@ -104,7 +104,8 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   // A landing is an entry of the kind `effect`. Without one, end with the task's current state.
   if (task !== undefined && shown.every(({ kind }) => kind !== 'effect'))
     shown.push({ ...last, plain: undefined, ...outcomeLine(task) });
-  const record = task === undefined ? {} : { task, mismatches: ledgerDiscrepancies(view, entries) };
+  const followUps = tasks.flatMap(({ spec, follows }) => (follows === subject ? spec.id : []));
+  const record = task === undefined ? {} : { task, followUps, mismatches: ledgerDiscrepancies(view, entries) };
   return { ok: true, value: { subject, lines: shown, left, ...record } };
 }
 

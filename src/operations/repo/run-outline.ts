@@ -3,12 +3,14 @@ import type { work } from '../../core/contracts/index.ts';
 import { taskDetailText } from '../../core/structures/plain-names.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import { readRunLedger } from '../../features/run/delivery/deliveries.ts';
-import { dismissedTasks, newestTasks, originalId } from '../../features/run/delivery/dismissals.ts';
+import { dismissedTasks, originalId } from '../../features/run/delivery/dismissals.ts';
 import type { FinishedWork } from '../../features/run/delivery/ready-tasks.ts';
 import { runCost } from '../../features/run/projection.ts';
 import type { RunRow, RunView } from '../../features/run/types.ts';
 import { type Labelled, taskContent, taskLabel } from '../../features/run/verdict/evidence-display.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
+import { countTasks, currentRound, groupRounds, lastCommittedRound } from '../../features/run/task-rounds.ts';
+import { readChangeSizes } from '../../features/run/history/task-change.ts';
 
 /**
  * What a task needs: an answer (`question`), a review (`change`), another try (`failed`), or to be landed (`ready`). A task that is
@@ -23,7 +25,7 @@ export interface TaskOutline extends Labelled {
   /** The id that commands take: that of the newest follow-up, unless the work is finished. */
   readonly task: string;
   readonly original: string;
-  /** The task or follow-up that the other fields describe. */
+  /** The id of its newest round, apart from finished merges and cancelled follow-ups. */
   readonly latest: string;
   readonly identity: string | null;
   readonly title: string;
@@ -61,17 +63,16 @@ export async function outlineRun(
     startedAt,
     tasks: view.tasks.length,
     landed,
+    ...(view.tasks.some(({ follows }) => follows !== undefined) && { grouped: countTasks(view.tasks) }),
     branch: `skein/${run}`,
     cost: runCost(view),
   };
   const dismissed = await dismissedTasks(repository, view);
   const runId = readCaller(places, run)?.id;
   const byId = new Map(view.tasks.map((task) => [task.spec.id, task]));
-  const lastWork = newestTasks(view.tasks.filter(({ state, merge }) => state === 'landed' && merge === undefined));
-  const tasks = [...newestTasks(view.tasks)].map(([id, newest]): TaskOutline => {
-    // A cancelled follow-up leaves the work that was finished before it.
-    const isFinished = newest.state === 'landed' || newest.cancelledBy !== undefined;
-    const task = (isFinished ? lastWork.get(id) : undefined) ?? newest;
+  const sizes = await readChangeSizes(repository, view);
+  const tasks = [...groupRounds(view.tasks)].map(([id, rounds]): TaskOutline => {
+    const task = currentRound(rounds);
     const kind = dismissed.has(id) ? 'dismissed' : kindOf(task, isLive, byId);
     const { agent = '', fence = 0, change = null, endedAt, startedAt: began = startedAt } = task.attempts.at(-1) ?? {};
     return {
@@ -79,16 +80,16 @@ export async function outlineRun(
       run,
       task: kind === 'ready' ? id : task.spec.id,
       original: id,
-      latest: task.spec.id,
+      latest: (task.state === 'landed' ? lastCommittedRound(rounds) : task).spec.id,
       identity: byId.get(id)!.spec.identity ?? null,
-      title: task.spec.title,
+      title: rounds[0]!.spec.title,
       state: task.state,
       agent,
       attempt: fence,
       detail: detailOf(task, kind, view),
       reasons: task.needsReview ?? [],
       change,
-      filesTotal: taskContent(task)?.filesTotal ?? 0,
+      filesTotal: (sizes.get(task.spec.id) ?? taskContent(task))?.filesTotal ?? 0,
       since: endedAt ?? began,
       ...taskLabel(task),
       ...(runId === undefined ? {} : { runId }),

@@ -9,6 +9,7 @@ import { COLUMNS } from '../http/routes/runs/runs-schemas.ts';
 import { RUN_ROUTES } from '../http/routes/runs/runs.ts';
 import { shownCommit } from '../shared/diff-marks.ts';
 import type { Surface } from '../shared/surface.ts';
+import { groupRounds } from '../../features/run/task-rounds.ts';
 
 /** Diffs and transcripts are recorded up to these limits, the most important first. The page says when one is missing. */
 const DETAIL_CHARS_MAX = 4_000_000;
@@ -16,6 +17,7 @@ const DIFFS_MAX = 200;
 /** The page sizes that the views ask for. */
 const CARDS_PER_COLUMN = 20;
 const FILES_PER_PAGE = 300;
+const GROUPED = { grouped: true };
 const ATTEMPT = '/runs/:run/tasks/:task/attempts/:attempt';
 
 export interface ReportData {
@@ -60,11 +62,11 @@ export async function recordRun(runs: Runs, view: RunView, surface: Surface): Pr
 async function recordLists(recorder: Recorder, { run: { spec }, tasks }: RunView): Promise<void> {
   const { run } = spec;
   await recorder.get('/runs/:run', { run });
-  await recorder.get('/runs/:run/graph', { run });
-  await recorder.getAll('/runs/:run/tasks', { run });
-  await recorder.get('/board', {}, { run, limit: CARDS_PER_COLUMN });
-  for (const column of COLUMNS) await recorder.getAll('/board', {}, { run, column, limit: 500 });
-  for (const task of tasks) await recorder.get('/runs/:run/tasks/:task', { run, task: task.spec.id });
+  await recorder.get('/runs/:run/graph', { run }, GROUPED);
+  await recorder.getAll('/runs/:run/tasks', { run }, GROUPED);
+  await recorder.get('/board', {}, { ...GROUPED, run, limit: CARDS_PER_COLUMN });
+  for (const column of COLUMNS) await recorder.getAll('/board', {}, { ...GROUPED, run, column, limit: 500 });
+  for (const task of groupRounds(tasks).keys()) await recorder.get('/runs/:run/tasks/:task', { run, task }, GROUPED);
 }
 
 async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunView): Promise<void> {
@@ -74,18 +76,23 @@ async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunV
     .toSorted((a, b) => rank(a.attempt.outcome) - rank(b.attempt.outcome))
     .map(({ task, attempt }) => ({
       params: { run: spec.run, task: task.spec.id, attempt: attempt.fence },
+      isFollowUp: task.follows !== undefined,
       hasDiff: shownCommit(task, attempt) !== null,
       heldFirst: attempt.outcome === 'held',
     }));
   const charsMax = recorder.chars + DETAIL_CHARS_MAX;
-  for (const { params, heldFirst } of attempts.filter(({ hasDiff }) => hasDiff).slice(0, DIFFS_MAX)) {
+  const diffs = attempts.flatMap((attempt) => [
+    ...(attempt.isFollowUp ? [{ ...attempt, cumulative: true }] : []),
+    ...(attempt.hasDiff ? [{ ...attempt, cumulative: false }] : []),
+  ]);
+  for (const { params, heldFirst, cumulative } of diffs.slice(0, DIFFS_MAX)) {
     const files = await recorder.getAll<{ path: string }>(
       `${ATTEMPT}/files`,
       params,
-      { heldFirst, limit: FILES_PER_PAGE },
+      { heldFirst, cumulative, limit: FILES_PER_PAGE },
       charsMax,
     );
-    for (const { path } of files) await recorder.getAll(`${ATTEMPT}/diff`, params, { path }, charsMax);
+    for (const { path } of files) await recorder.getAll(`${ATTEMPT}/diff`, params, { path, cumulative }, charsMax);
   }
   for (const { params } of attempts)
     for (const reviewer of spec.reviewer === undefined ? [false] : [false, true])

@@ -4,16 +4,19 @@ import { assessedEvidence, shortfallReasons } from '../../features/run/verdict/e
 import { plural } from './terminal.ts';
 
 /** An attempt's record, which has `isCandidate`, or its JSON document, which has `candidate`. */
-type Attempt = Pick<work.AttemptRecord, 'fence' | 'outcome' | 'role' | 'isCandidate'> & { readonly candidate?: true };
+type Attempt = Pick<work.AttemptRecord, 'fence' | 'outcome' | 'role' | 'isCandidate' | 'resolves'> & {
+  readonly candidate?: true;
+};
 
 /** The attempts in the order in which they started. A task's record lists a chosen attempt last. */
 export function byNumber<T extends Pick<Attempt, 'fence'>>(attempts: readonly T[]): T[] {
   return attempts.toSorted((a, b) => a.fence - b.fence);
 }
 
-/** Returns `reproduction`, `candidate 2 of 3`, or '' for an ordinary attempt. `planned` is the run's number of candidates. */
+/** Returns `reproduction`, `resolution`, `candidate 2 of 3`, or '' for an ordinary attempt. `planned` is the run's number of candidates. */
 export function attemptRole(attempt: Attempt, attempts: readonly Attempt[], planned?: number): string {
   if (attempt.role === 'reproduction') return 'reproduction';
+  if (attempt.resolves !== undefined) return 'resolution';
   if (!isCandidate(attempt)) return '';
   // An interrupted candidate starts again under a new number.
   const counted = attempts.filter((each) => isCandidate(each) && each.outcome !== 'interrupted');

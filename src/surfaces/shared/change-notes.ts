@@ -1,12 +1,15 @@
 /**
- * The notes that are shown beside a landed or held change: what screening flagged in it, and the files that were regenerated with
- * it.
+ * The notes that are shown beside a landed or held change: what screening flagged in it, its conflicts, and the files that were
+ * regenerated with it.
  */
+import type { work } from '../../core/contracts/index.ts';
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];
 
-const FILES_SHOWN = 5;
+const NAMES_SHOWN = 5;
+export const PENDING_TESTS_NOTE =
+  'the reproduction has not run yet; after an approval, it is committed with the change if it passes';
 
 /**
  * Returns one line for each note. `shown` are the flags that the caller already lists as reasons for review, and they are left
@@ -19,7 +22,34 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
     .map(({ kind, detail }) => `${kind}: ${detail}`);
   // A check that passed has a cause only if it could not verify the change.
   notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
-  if (regenerated === undefined) return notes;
-  const more = regenerated.filesTotal - FILES_SHOWN;
-  return [...notes, `regenerated: ${regenerated.files.slice(0, FILES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`];
+  notes.push(...conflictNotes(task));
+  return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
+}
+
+/** One line for each conflict of the task, with what became of it. */
+export function conflictNotes({ attempts, combined = [] }: Task): string[] {
+  const notes = attempts
+    .filter(({ outcome }) => outcome === 'conflict')
+    .map((attempt) => {
+      const resolutions = attempts.filter(({ resolves }) => resolves === attempt.fence);
+      const passed = resolutions.find(({ outcome }) => ['landed', 'held', 'continued'].includes(outcome));
+      return conflictText(attempt) + (passed === undefined ? '' : `; resolved by ${passed.agent} in attempt ${passed.fence}`);
+    });
+  return [...new Set(notes), ...combinedNotes(combined)];
+}
+
+/** For example `conflict with parser in CHANGELOG.md`. */
+export function conflictText({ conflict }: Pick<work.AttemptRecord, 'conflict'>): string {
+  const { files = [], filesTotal = 0, with: others = [] } = conflict ?? {};
+  const place = files.length === 0 ? '' : ` in ${formatList(files, filesTotal)}`;
+  return `conflict with ${others.length === 0 ? 'another change' : formatList(others)}${place}`;
+}
+
+export function combinedNotes(files: readonly string[] = []): string[] {
+  return files.length === 0 ? [] : [`combined with other changes, keeping the lines of both: ${formatList(files)}`];
+}
+
+function formatList(names: readonly string[], total = names.length): string {
+  const shown = names.slice(0, NAMES_SHOWN);
+  return shown.join(', ') + (total > shown.length ? ` and ${total - shown.length} more` : '');
 }

@@ -64,6 +64,15 @@ export function attemptMarks(
   return { marks: all.filter((mark) => !hasMoved(mark)), unmarked: [...new Set(all.filter(hasMoved).map(({ path }) => path))] };
 }
 
+/** Moves the marks of the `shifted` files, whose lines have other numbers in a diff of several rounds, to `unmarked`. */
+export function withoutShifted(
+  { marks, unmarked }: ReturnType<typeof attemptMarks>,
+  shifted: readonly string[] = [],
+): ReturnType<typeof attemptMarks> {
+  const lost = shifted.filter((path) => marks.some((mark) => mark.path === path));
+  return { marks: marks.filter(({ path }) => !lost.includes(path)), unmarked: [...unmarked, ...lost] };
+}
+
 /**
  * The mark of an added line, given the marks of its file. For code that was only removed, `line` is the line that now follows it,
  * and only a reverted hunk applies.

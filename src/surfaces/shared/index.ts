@@ -114,6 +114,7 @@ export {
   formatHalt,
   verdictDocument,
   planDocument,
+  conflictField,
   taskDocument,
   attemptCost,
   summarise,
@@ -137,10 +138,19 @@ export {
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
-export { attemptMarks, type DiffMark, diffMarks, type LineMark, lineMark, markLegend, shownCommit } from './diff-marks.ts';
+export {
+  attemptMarks,
+  withoutShifted,
+  type DiffMark,
+  diffMarks,
+  type LineMark,
+  lineMark,
+  markLegend,
+  shownCommit,
+} from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
 export { attemptEvidenceLines, attemptLabel, fleetTaskLabel, type Labelled, taskLabel } from './task-evidence.ts';
-export { changeNotes } from './change-notes.ts';
+export { changeNotes, combinedNotes, conflictNotes, conflictText, PENDING_TESTS_NOTE } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks, namedTasks } from './held-tasks.ts';
@@ -162,3 +172,6 @@ export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-l
 export { waitingLines } from './waiting-tasks.ts';
 export { readDiff } from './diff/diff.ts';
 export { diffPage } from './diff/diff-page.ts';
+export { isFolded } from './folded-files.ts';
+export { taskConversation } from './task-conversation.ts';
+export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';

@@ -26,6 +26,8 @@ export async function readRun(runs: Runs, run: string, surface: Pick<Surface, 'n
   const { versions } = surface;
   const activeHalts = await runs.halts();
   const halts = activeHalts.ok ? activeHalts.value : [];
-  const context = { versions, now, failOnOpen: false, agentsFound: [], notes: [], report, swarm, interrupted, halts };
+  const { readChangeSizes } = await import('../../features/run/history/task-change.ts');
+  const sizes = await readChangeSizes(runs.repository, reading.view);
+  const context = { versions, now, failOnOpen: false, agentsFound: [], notes: [], report, swarm, interrupted, halts, sizes };
   return { ok: true, value: { reading, summary: summarise(reading.view, context), halts } };
 }

@@ -9,18 +9,22 @@ import { describeApproval } from '../../core/structures/data-summary.ts';
 import { pendingApprovals } from '../../features/flow/approvals/approval-store.ts';
 import { reproductionPatch } from '../../features/run/history/reproduction-patch.ts';
 import type { RunView } from '../../features/run/index.ts';
-import { taskContent } from '../../features/run/verdict/evidence-display.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
 import type { Deployment, StoredApprovals } from '../../operations/index.ts';
 import type { Runs, WaitingTask } from '../../operations/repo/index.ts';
 import { listTasks } from '../../operations/repo/open.ts';
 import type { TaskSearch } from '../../operations/run-names.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
-import { attemptMarks } from './diff-marks.ts';
+import { attemptMarks, withoutShifted } from './diff-marks.ts';
 import { heldRecords, namedRecords, namedTasks } from './held-tasks.ts';
 import { iso, taskDocument } from './summary.ts';
 import { isHeldForReproduction } from './summary-text.ts';
 import { waitingDocuments } from './waiting-tasks.ts';
+import { currentRound, roundsOf } from '../../features/run/task-rounds.ts';
+import { changeParts, type ChangeSize, changeSize, isComposite, readTaskChange } from '../../features/run/history/task-change.ts';
+import { wholeTaskDocument } from './whole-tasks.ts';
+import { taskConversation } from './task-conversation.ts';
+import { originalId } from '../../features/run/delivery/dismissals.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
@@ -55,7 +59,7 @@ export async function readReview(
   // The result has only messages in three cases: the deployment is a cluster, the user asked for particular messages, or there is
   // a flow but no run.
   if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
-    return { run: null, shown: [], inbox: [], unreadableRuns: [], named: words.length > 0, messages };
+    return { run: null, shown: [], tasks: [], inbox: [], unreadableRuns: [], named: words.length > 0, messages };
   const found = unwrap(await namedTasks(runs, words, { ...(ask && { ask }) }));
   const { run, view, ids } = found;
   const records = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found);
@@ -71,22 +75,33 @@ export async function readReview(
         task.merge === undefined &&
         records.some(({ spec, state }) => state === 'landed' && spec.id === task.follows)),
   );
-  const shown = await Promise.all(withFollowUps.map((record) => describeChange(runs, view, record)));
-  return { run, shown, inbox, unreadableRuns: list.unreadable, named: ids.length > 0, messages };
+  const shown = await Promise.all(withFollowUps.map((record) => describeChange(runs, view, [record])));
+  // The id of a follow-up names that round alone.
+  const wanted = ids.length === 0 ? records.map(originalId) : ids;
+  const tasks = await Promise.all(
+    view.tasks
+      .filter(({ spec }) => wanted.includes(spec.id))
+      .map(async (record) => {
+        const rounds = record.follows === undefined ? roundsOf(view.tasks, record) : [record];
+        return (rounds.length === 1 ? shown[withFollowUps.indexOf(record)] : undefined) ?? describeChange(runs, view, rounds);
+      }),
+  );
+  return { run, shown, tasks, inbox, unreadableRuns: list.unreadable, named: ids.length > 0, messages };
 }
 
-/** `document` has the diff of the commit that would land or, if the task has none, that of its last change. */
-async function describeChange(runs: Runs, view: RunView, record: work.TaskRecord) {
+/** `document` has the diff that these rounds of a task would land or, if the last is unfinished, that with its last change. */
+async function describeChange(runs: Runs, view: RunView, rounds: readonly work.TaskRecord[]) {
   const { run } = view.run.spec;
-  const task = taskDocument(run, record);
+  const record = currentRound(rounds);
+  const parts = changeParts(rounds);
+  const { diff, size, shifted } = await readDiff(runs, run, parts);
+  const task = wholeTaskDocument(rounds.map((round) => taskDocument(run, round, size)));
   const { id, title, needsReview = [], flagged, verdicts, evidence } = task;
   const attempt = record.attempts.findLast(({ change }) => change !== null);
-  const content = taskContent(record);
-  const commit = content?.commit ?? attempt?.change ?? null;
-  const { diffs } = await runs.evidence(run, commit === null ? [] : [commit]);
+  const commit = parts.at(-1)?.commit ?? null;
   const reproduction = isHeldForReproduction(task) ? await reproductionPatch(runs.repository, run, record) : null;
   const { agent = '', change = null, said = '' } = attempt ?? {};
-  const { files = [], filesTotal = 0 } = content ?? attempt ?? {};
+  const { files = [], filesTotal = 0 } = size ?? task.content ?? attempt ?? {};
   const commandArguments = `${run} ${shellWord(id)} --change ${change?.slice(0, 12)}`;
   const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
   const document = {
@@ -102,19 +117,59 @@ async function describeChange(runs: Runs, view: RunView, record: work.TaskRecord
     files,
     filesTotal,
     said,
-    diff: diffs.get(commit ?? '') ?? null,
+    diff,
     ...(evidence === undefined ? {} : { evidence }),
     ...(reproduction === null ? {} : { reproduction }),
   };
   const marks = attempt === undefined ? { marks: [], unmarked: [] } : attemptMarks(view.tasks, record, attempt);
-  return { task, document, commands: record.state === 'held' ? commands : null, ...marks };
+  return {
+    task,
+    document,
+    commands: record.state === 'held' ? commands : null,
+    ...withoutShifted(marks, shifted),
+    rounds: rounds.map(({ spec }) => spec.id),
+    commits: parts.map((part) => part.commit),
+    hasPendingTests: parts.at(-1)?.pending !== undefined,
+    conversation: (record.messages ?? []).length === 0 ? [] : taskConversation(rounds),
+  };
 }
 
-/** `held` has the held changes of the one run, `changes` its other named tasks, and `inbox` what waits in the runs that were asked for. */
-export function reviewDocument({ run, shown, inbox, unreadableRuns, messages }: Review): object {
+/** `diff` is null if it is too large or cannot be read. `size` is set if no single commit has the change. */
+async function readDiff(
+  runs: Runs,
+  run: string,
+  parts: ReturnType<typeof changeParts>,
+): Promise<{ readonly diff: string | null; readonly size?: ChangeSize; readonly shifted?: readonly string[] }> {
+  if (!isComposite(parts)) {
+    const { diffs } = await runs.evidence(
+      run,
+      parts.map(({ commit }) => commit),
+    );
+    return { diff: diffs.get(parts[0]?.commit ?? '') ?? null };
+  }
+  const change = await readTaskChange(runs.repository, run, parts);
+  if (!change.ok) return { diff: null };
+  const patches = change.value.files.map(({ diff }) => ('patch' in diff ? diff.patch : null));
+  return {
+    diff: patches.includes(null) ? null : patches.join(''),
+    size: changeSize(change.value),
+    shifted: change.value.shifted,
+  };
+}
+
+/**
+ * `held` has the held changes of the one run and `changes` its other named tasks, round by round. `cumulative` has the whole change
+ * of those with several rounds, and `inbox` what waits in the runs that were asked for.
+ */
+export function reviewDocument({ run, shown, tasks, inbox, unreadableRuns, messages }: Review): object {
   const held = shown.flatMap(({ document, commands }) => (commands === null ? [] : { ...document, ...commands }));
   const changes = shown.flatMap(({ document, commands }) => (commands === null ? document : []));
-  const further = { ...(changes.length > 0 && { changes }), ...(unreadableRuns.length > 0 && { unreadableRuns }) };
+  const cumulative = tasks.flatMap(({ document, rounds }) => (rounds.length > 1 ? { ...document, rounds } : []));
+  const further = {
+    ...(cumulative.length > 0 && { cumulative }),
+    ...(changes.length > 0 && { changes }),
+    ...(unreadableRuns.length > 0 && { unreadableRuns }),
+  };
   return { schema: 'skein.review.v1', run, held, ...(run !== null && { inbox }), ...further, ...messages };
 }
 

@@ -63,6 +63,12 @@ const UnusableCheck = Type.Object(
 
 const Violation = Type.Object({ rule: Text, detail: Text }, closed);
 
+const Conflict = described(
+  'For the outcome `conflict`: the first 50 files in conflict, and the tasks that changed them first.',
+  Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count, with: Type.Array(Text) }, closed)),
+);
+const Resolves = described('The `fence` of the attempt whose conflict this one resolves.', Type.Optional(Count));
+
 /** One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of escalation. */
 const Attempt = Type.Object(
   {
@@ -108,6 +114,8 @@ const Attempt = Type.Object(
         'agent-failed',
       ]),
     ),
+    conflict: Conflict,
+    resolves: Resolves,
     startedAt: Time,
     endedAt: orNull(Time),
     durationMs: orNull(Count),
@@ -142,6 +150,15 @@ const usageLimit = {
     Type.Boolean(),
   ),
   message: described("The provider's message.", Text),
+};
+
+const changeSize = {
+  files: Type.Array(
+    Type.Object({ ...Attempt.properties.files.items.properties, isReproduction: Type.Optional(Type.Literal(true)) }, closed),
+  ),
+  filesTotal: Count,
+  added: Count,
+  removed: Count,
 };
 
 const Task = Type.Object(
@@ -181,23 +198,15 @@ const Task = Type.Object(
     verdicts: Type.Array(Verdict),
     content: described(
       'For a finished or held task: its commit, with the reproduction and derived files. `files` has the first 50.',
-      Type.Optional(
-        Type.Object(
-          {
-            commit: Text,
-            files: Type.Array(
-              Type.Object(
-                { ...Attempt.properties.files.items.properties, isReproduction: Type.Optional(Type.Literal(true)) },
-                closed,
-              ),
-            ),
-            filesTotal: Count,
-            added: Count,
-            removed: Count,
-          },
-          closed,
-        ),
-      ),
+      Type.Optional(Type.Object({ commit: Text, ...changeSize }, closed)),
+    ),
+    cumulative: described(
+      'On the current round of a finished or held task, if it has follow-ups or a reproduction that awaits approval: the change of the whole task.',
+      Type.Optional(Type.Object(changeSize, closed)),
+    ),
+    combined: described(
+      'For a finished or held task: the first 50 files in which its insertions and those of others were both kept, with no agent.',
+      Type.Optional(Type.Array(Text)),
     ),
     checkedAs: described(
       'For a finished task: the commit that the verdicts refer to. It is a later commit if the task was checked in a batch.',
@@ -503,6 +512,7 @@ export const RunEvent = Type.Union(
       ),
     }),
     event('attempt-started', {
+      resolves: Resolves,
       task: Text,
       fence: Count,
       agent: Text,
@@ -516,6 +526,7 @@ export const RunEvent = Type.Union(
       fence: Count,
       agent: Text,
       outcome: Text,
+      conflict: Conflict,
       cost: Money,
       isEstimate: IsEstimate,
       violations: Type.Array(Violation),

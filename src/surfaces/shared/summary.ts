@@ -12,7 +12,7 @@ import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/runs/completion.ts';
-import type { RunCost } from '../../features/run/index.ts';
+import type { ChangeSize, RunCost } from '../../features/run/index.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
 import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
@@ -41,6 +41,8 @@ export interface SummaryContext {
   readonly swarm?: SwarmView | null;
   /** True if the run's process died before the run ended. */
   readonly interrupted: boolean;
+  /** The result of `readChangeSizes`. */
+  readonly sizes?: ReadonlyMap<string, ChangeSize>;
   /** All active halts of the repository. */
   readonly halts?: readonly HaltRow[];
 }
@@ -93,7 +95,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     ...optionalList('usageLimits', activeUsageLimits(run, context.now)),
     halts,
     landed: run.landed,
-    tasks: view.tasks.map((task) => taskDocument(spec.run, task)),
+    tasks: view.tasks.map((task) => taskDocument(spec.run, task, context.sizes?.get(task.spec.id))),
     ...optionalList('skipped', spec.skipped),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
@@ -152,12 +154,12 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
       code: 1,
       why: `${withDetail(run, 'nothing more could be committed')}; resolve that, then run skein resume ${run.spec.run}`,
     };
-  const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
+  const held = tasks.filter(({ state }) => state === 'held').map(({ spec, follows }) => follows ?? spec.id);
   const asking = tasks.filter(({ state }) => state === 'needs-input');
   if (held.length + asking.length > 0) {
     const failed = unfinished.filter(({ state }) => state === 'open' || state === 'failed');
     const review = `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}`;
-    const ids = asking.map(({ spec }) => spec.id);
+    const ids = asking.map(({ spec, follows }) => follows ?? spec.id);
     const parts = [
       ...(failed.length === 0 ? [] : [notDoneText(failed)]),
       ...(ids.length === 0
@@ -431,7 +433,7 @@ export function attemptCost(task: work.TaskRecord, { fence, cost, endedAt }: wor
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
 
-export function taskDocument(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
+export function taskDocument(run: string, task: work.TaskRecord, cumulative?: ChangeSize): RunSummary['tasks'][number] {
   const { spec } = task;
   const next = nextStep(run, task);
   // Prefers the attempt that led to the task's state, such as the one that landed. Otherwise takes the last.
@@ -463,6 +465,8 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
       ...(attempt.automatic === true ? { automatic: true } : {}),
       tier: attempt.tier,
       outcome: attempt.outcome,
+      ...conflictField(attempt),
+      ...(attempt.resolves === undefined ? {} : { resolves: attempt.resolves }),
       startedAt: iso(attempt.startedAt),
       endedAt: attempt.endedAt === null ? null : iso(attempt.endedAt),
       durationMs: attempt.durationMs,
@@ -486,6 +490,8 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
     verdicts: task.verdicts.map(verdictDocument),
     ...(task.state === 'landed' ? landingFields(task) : {}),
     ...contentField(task),
+    ...(cumulative && { cumulative: { ...cumulative, files: [...cumulative.files] } }),
+    ...optionalList('combined', task.combined),
     ...optionalEvidence(task.state === 'landed' || task.state === 'held' ? task.evidence : undefined),
     ...(said === '' ? {} : { lastMessage: said }),
     ...optionalList('needsReview', task.needsReview),
@@ -503,6 +509,14 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
     ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),
   };
+}
+
+export function conflictField({
+  conflict,
+}: work.AttemptRecord): Pick<RunSummary['tasks'][number]['attempts'][number], 'conflict'> {
+  return conflict === undefined
+    ? {}
+    : { conflict: { files: [...conflict.files], filesTotal: conflict.filesTotal, with: [...conflict.with] } };
 }
 
 function contentField(task: work.TaskRecord): Pick<RunSummary['tasks'][number], 'content'> {

@@ -10,6 +10,8 @@ const SHOWN_PER_KIND = 20;
 const SYMBOLS = { question: 'conflict', change: 'conflict', failed: 'open', ready: 'landed' } as const;
 
 export interface WaitingDocument extends Pick<WaitingTask, 'kind' | 'run' | 'task' | 'title' | 'agent' | 'label' | 'detail'> {
+  /** If `task` is a follow-up, the task that it continues. */
+  readonly follows?: string;
   readonly since: string;
   readonly next: string;
 }
@@ -18,10 +20,21 @@ export interface WaitingDocument extends Pick<WaitingTask, 'kind' | 'run' | 'tas
 export function waitingDocuments({ waiting, working }: TaskList): WaitingDocument[] {
   const sameId = Map.groupBy([...waiting, ...working], ({ original }) => original);
   return waiting.map((one) => {
-    const { kind, run, task, title, agent, label, detail } = one;
-    const needsRun = sameId.get(one.original)!.length > 1 || runNumber(task).ok;
-    const next = nextCommand(one, `${needsRun ? `${run} ` : ''}${shellWord(task)}`);
-    return { kind, run, task, title, agent, label, detail, since: new Date(one.since).toISOString(), next };
+    const { kind, run, task, title, agent, label, detail, original } = one;
+    const needsRun = sameId.get(original)!.length > 1 || runNumber(original).ok;
+    const next = nextCommand(one, `${needsRun ? `${run} ` : ''}${shellWord(original)}`);
+    return {
+      kind,
+      run,
+      task,
+      ...(task !== original && { follows: original }),
+      title,
+      agent,
+      label,
+      detail,
+      since: new Date(one.since).toISOString(),
+      next,
+    };
   });
 }
 
@@ -38,10 +51,10 @@ export function waitingLines(tasks: readonly WaitingDocument[], unreadable: read
   const shown = [...Map.groupBy(tasks, ({ kind }) => kind).values()].flatMap((own) => own.slice(0, SHOWN_PER_KIND));
   const rows = table(
     style,
-    shown.map(({ kind, run, task, title, label }) => [
+    shown.map(({ kind, run, task, follows = task, title, label }) => [
       { text: symbol(style, SYMBOLS[kind]), tone: kind === 'ready' ? 'dim' : kind === 'failed' ? 'alarm' : 'conflict' },
-      { text: clean(task) },
-      { text: titleBeside(task, title), tone: 'dim' },
+      { text: clean(follows) },
+      { text: titleBeside(follows, title), tone: 'dim' },
       { text: [KIND_NAMES[kind], ...(label === null ? [] : [label === 'unverified' ? 'unproven' : label])].join(', ') },
       { text: `run ${run}`, tone: 'dim' },
     ]),

@@ -17,6 +17,7 @@ const AGENT = `case "$SKEIN_PROMPT" in
 'Write a reproduction'*)
 ${REPRODUCTION}${REQUIREMENTS}exit;;
 *'Use MIT'*) echo MIT > LICENSE; exit;;
+*'and lock it'*) echo 'Fields are trimmed.' >> README.md; seq -f locked-%g 30 > flake.lock; exit;;
 *'Call it field'*) echo 'Fields are trimmed.' >> README.md; exit;;
 esac
 case "$SKEIN_TASK" in

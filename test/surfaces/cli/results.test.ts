@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
-import { summarise } from '../../../src/surfaces/shared/summary.ts';
+import { eventsBetween } from '../../../src/surfaces/cli/run/events.ts';
+import { taskStory } from '../../../src/surfaces/cli/run/task-story.ts';
+import { summarise, taskDocument } from '../../../src/surfaces/shared/summary.ts';
 import { attempt, fleetOf, skein, T0, task, view } from './fake.ts';
 
 const QUESTION = 'I added a placeholder. ```\n@ada <b>Which rules should it follow?</b>';
@@ -49,4 +51,52 @@ test("a pull request for one task has its explanation, follow-ups and cost, and 
   expect(body).not.toMatch(/#7|@ada|:\/\/|other-|xxx|parse\.2|\|/);
   expect(body).not.toContain('<!--');
   expect(pullRequestText(view(others)).body.length).toBeLessThan(60_000);
+});
+
+async function summaryOf(...tasks) {
+  const value = { view: view(tasks), state: 'stored', asOf: T0, processes: [], disk: { usedBytes: null, freeBytes: null } };
+  const world = fleetOf({ read: async () => ({ ok: true, value }) });
+  return (await skein(['runs', 'show', '12'], { env: { NO_COLOR: '1' }, width: 120, world }).done).out;
+}
+
+test('the summary names a check once', async () => {
+  const violations = ['one', 'two'].map((name) => ({ rule: 'test-failed', detail: `pytest -q a.py: ${name}` }));
+  const attempts = [attempt({ outcome: 'refused', violations }), attempt({ fence: 2 })];
+  const out = await summaryOf(task('a', 'A', { verifiedBy: ['tox: x', 'make check: y, z', 'make check: w'], attempts }));
+  expect(out).toContain('verified by tox: x, make check: y, z, w;');
+  expect(out).toMatch(/pytest -q a.py: one\n[a-z -]+ two\n/);
+});
+
+test('the summary omits only the measurements that nobody asked for', async () => {
+  const notMeasured = [
+    { what: 'lines', why: 'no report' },
+    { what: 'mutants', why: 'they are tried with --evidence full' },
+  ];
+  expect(await summaryOf(task('a', 'A', { evidence: { label: 'unverified', notMeasured } }))).toContain(
+    'line coverage not measured',
+  );
+});
+
+describe('a conflict', () => {
+  const conflict = { files: ['index.js'], filesTotal: 3, with: ['lex'] };
+  const lost = attempt({ fence: 1, outcome: 'conflict', conflict });
+  const resolved = task('a', 'A', { attempts: [lost, attempt({ fence: 2, agent: 'pi', resolves: 1 })], combined: ['NEWS.md'] });
+  const named = 'conflict with lex in index.js and 2 more';
+
+  test('is named in the summary, with its resolution and the combined files', async () => {
+    const out = await summaryOf(resolved);
+    expect(out).toContain(`${named}; resolved by pi in attempt 2`);
+    expect(out).toContain('keeping the lines of both: NEWS.md');
+  });
+
+  test('is not called resolved if the resolution was rejected', async () => {
+    const attempts = [lost, attempt({ fence: 2, outcome: 'refused', resolves: 1 })];
+    expect(await summaryOf(task('a', 'A', { state: 'open', attempts }))).toContain(`${named}\n`);
+  });
+
+  test('is in the JSON, the events and the story', () => {
+    expect(taskDocument('12', resolved)).toMatchObject({ attempts: [{ conflict }, { resolves: 1 }], combined: ['NEWS.md'] });
+    expect(eventsBetween(null, view([resolved]))).toContainEqual(expect.objectContaining({ type: 'attempt-ended', conflict }));
+    expect(JSON.stringify(taskStory('12', resolved, [{ at: T0 }]))).toMatch(/conflict with lex.*\(resolution\).*NEWS.md/);
+  });
 });

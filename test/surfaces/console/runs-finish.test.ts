@@ -1,6 +1,7 @@
 // Tasks of several runs are finished from the inbox and from their own pages.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { dailyProject } from '../../features/run/daily-project.ts';
 import { startApi } from '../http/fixture.ts';
@@ -15,7 +16,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     const { tasks } = await project.run('-m', 'A blank field must be 0 (id: blank)', ...more);
     loser = tasks[0].attempts.find(({ outcome }) => outcome === 'outscored');
     await project.give('Run the tests in CI (id: ci)', 'Break the parser (id: break)', 'Add a licence (id: licence)');
-    await project.give('Write a note (id: note)');
+    await project.give('Write a note (id: note, allow: lock-file)');
     api = await startApi({ cwd: project.top });
     ui = await openConsole(api.urlAs('approver,operator'));
   }, 240_000);
@@ -52,7 +53,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.press('Use this change…');
     await ui.checkScreen('runs-pick');
     await ui.press('Use this change');
-    await ui.until(async () => expect(await ui.hash()).toContain('blank.2'));
+    await ui.see('in 2 rounds', '.diff-bar');
     await ui.see('ready', '.page-head');
     await ui.until(async () => expect((await api.request('GET', '/runs/1')).body.phase).toBe('finished'));
     await ui.press('Land…');
@@ -65,9 +66,37 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
   it('takes a comment on a line', async () => {
     await ui.goto('/runs/3/tasks/note');
     await ui.page.getByRole('button', { name: 'Comment on added line 1' }).click();
-    await ui.page.keyboard.type('Call it field');
+    await ui.page.keyboard.type('Call it field, and lock it');
     await ui.press('Send');
     await ui.see('Fields are trimmed.', '.diff-lines');
+  });
+
+  it('stays one task after the comment, whose last round can be viewed alone', async () => {
+    await ui.until(async () => expect((await api.request('GET', '/runs/3')).body.phase).toBe('finished'));
+    await ui.checkView('/runs/3/tasks/note', { name: 'runs-rounds', shows: '3 files in 2 rounds' });
+    await ui.see(/one.*Write a note.*Call it field/s, '.conversation-log');
+    await ui.press('Last round');
+    await ui.see(/2 files in [0-9a-f]{12}/, '.diff-bar');
+    await ui.checkView('/runs/3', { name: 'runs-rounds-board', shows: '1 ready on skein/3' });
+    await ui.see('Write a note', '.board-card');
+    expect(await ui.page.locator('.board-card').count()).toBe(1);
+  });
+
+  it('has its lock file folded until it is clicked', async () => {
+    await ui.goto('/runs/3/tasks/note');
+    await ui.see('Fields are trimmed.', '.diff-lines');
+    expect(await ui.page.getByText('locked-30').count()).toBe(0);
+    await ui.page.locator('summary', { hasText: 'flake.lock' }).click();
+    await ui.see('locked-30', '.diff-body');
+  });
+
+  it('is one task in the report too', async () => {
+    const { report } = await project.json('runs', 'show', '3');
+    const page = await ui.page.context().newPage();
+    await page.goto(`${pathToFileURL(report).href}#/runs/3/tasks/note`);
+    await page.getByText('Fields are trimmed.').waitFor();
+    expect(await page.locator('.diff-bar').innerText()).toContain('3 files in 2 rounds');
+    await page.close();
   });
 
   it('leaves the list when it is dismissed', async () => {

@@ -129,7 +129,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.goto('/runs/1/tasks/ask');
     await ui.page.getByLabel('Reply to the agent').fill('Once more');
     await ui.press('Send');
-    await ui.see('Sent to ask.2', '.toasts');
+    await ui.see('Sent to ask', '.toasts');
     await expect
       .poll(async () => (await run.fleet.read('1')).value, WAIT)
       .toMatchObject({ state: 'stored', view: { run: { landed: 4 } } });

@@ -113,6 +113,7 @@ export {
   evidenceLines,
   evidenceMarkdown,
   NEEDS_FULL,
+  NO_TESTS,
   NOT_MEASURED,
   SWITCHED_OFF,
   uncheckedLines,
@@ -164,6 +165,7 @@ export { FILES_IN_RECORD, VIOLATIONS_MAX } from './actor/bounds.ts';
 export {
   reproductionPaths,
   fileListText,
+  pendingReproduction,
   taskContent,
   taskLabel,
   type Labelled,

@@ -12,26 +12,20 @@ import { connectSupervisor } from '../../../runtime/embedded/supervisor/client.t
 import { withAgentPython } from '../../../shared/workspace/environment/agent-python.ts';
 import { copyGrantedFiles } from '../../../shared/workspace/environment/granted-files.ts';
 import { provideDependencies } from '../../../shared/workspace/environment/tree-dependencies.ts';
-import { runHaltScopes } from '../halt-scopes.ts';
 import type { RunView, TaskCheckout } from '../types.ts';
 import { confiner } from '../workspace/confinement.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 
 interface Site {
- readonly repository: string;
- readonly places: Places;
+  readonly repository: string;
+  readonly places: Places;
 }
 
 export type Preparation = Pick<TaskCheckout, 'setup' | 'notes'>;
 
 /** `gitDirectory` is the worktree's own. A failure becomes a note, because the files can be edited in any case. */
-export async function provideCheckout(
-  site: Site,
-  view: RunView,
-  clone: string,
-  gitDirectory: string,
-): Promise<Preparation> {
+export async function provideCheckout(site: Site, view: RunView, clone: string, gitDirectory: string): Promise<Preparation> {
   const { repository, places } = site;
   const { sandbox, passEnv, access, setup } = view.run.spec;
   const commands = setup === null ? [] : [setup];
@@ -58,11 +52,11 @@ export async function provideCheckout(
 
 /** An installer runs in the run's sandbox and under its halts. Most checkouts need none, so the supervisor starts on first use. */
 async function withSandbox<T>({ repository, places }: Site, view: RunView, job: (exec: Exec) => Promise<T>): Promise<T> {
-  const { run, access } = view.run.spec;
+  const { run, access, scopes = [] } = view.run.spec;
   const record = join(places.workspaces(run), `open-${process.pid}.jsonl`);
   const halt = {
     path: places.haltRecord,
-    scopes: runHaltScopes(view),
+    scopes: [`run/${run}`, ...scopes],
     who: `warden open/${run}`,
     answers: 'stop',
     process: ownIdentity(),

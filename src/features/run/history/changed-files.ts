@@ -7,6 +7,9 @@ import { git, type GitResult, repositoryAt } from '../../../shared/workspace/rep
 const OUTPUT_BYTES_MAX = 8 * 1024 * 1024;
 const STATUSES = { A: 'added', M: 'modified', D: 'deleted', R: 'renamed', T: 'retyped' } as const;
 
+/** The path of a repository, or that path with a directory of further objects. */
+type ObjectSource = string | { readonly repository: string; readonly objects: string };
+
 export interface ChangedFile {
   readonly path: string;
   /** Its path before a rename. */
@@ -19,7 +22,7 @@ export interface ChangedFile {
   readonly removed: number;
 }
 
-export async function changedFiles(repository: string, commit: string): Promise<Outcome<ChangedFile[]>> {
+export async function changedFiles(repository: ObjectSource, commit: string): Promise<Outcome<ChangedFile[]>> {
   const { code, out, outputLimit } = await diffTree(repository, ['-z', '--raw', '--numstat', commit]);
   if (outputLimit || code !== 0) {
     const why = outputLimit ? 'has too many files to list' : 'is no longer in the repository';
@@ -49,7 +52,7 @@ export type FilePatch = { readonly patch: string } | { readonly omitted: string 
 
 /** Returns the patch of one file. With `isWhole`, it includes every unchanged line as context. */
 export async function filePatch(
-  repository: string,
+  repository: ObjectSource,
   commit: string,
   { path, from, status }: ChangedFile,
   isWhole = false,
@@ -72,7 +75,11 @@ export async function filePatch(
  * Returns the patches of all `changedFiles` in order, from a single git call. Returns null if they are too large together or
  * cannot be read.
  */
-export async function allPatches(repository: string, commit: string, files: readonly ChangedFile[]): Promise<string[] | null> {
+export async function allPatches(
+  repository: ObjectSource,
+  commit: string,
+  files: readonly ChangedFile[],
+): Promise<string[] | null> {
   const { code, out, outputLimit } = await diffTree(repository, ['-p', commit]);
   if (outputLimit || code !== 0) return null;
   const sections = out.split(/(?<=\n)(?=diff --git )/);
@@ -82,9 +89,15 @@ export async function allPatches(repository: string, commit: string, files: read
   return at === sections.length ? patches : null;
 }
 
-async function diffTree(top: string, args: readonly string[]): Promise<GitResult> {
+async function diffTree(source: ObjectSource, args: readonly string[]): Promise<GitResult> {
   const io = { exec: direct };
-  const { commonDir } = await repositoryAt(io, top);
+  const { repository, ...further } = typeof source === 'string' ? { repository: source } : source;
+  const { commonDir } = await repositoryAt(io, repository);
   const flags = ['-r', '-M', '--root', '--no-commit-id', '--no-ext-diff', '--no-textconv', '--no-color'];
-  return git(io, ['diff-tree', ...flags, ...args], { cwd: commonDir, gitDir: commonDir, outputBytesMax: OUTPUT_BYTES_MAX });
+  return git(io, ['diff-tree', ...flags, ...args], {
+    ...further,
+    cwd: commonDir,
+    gitDir: commonDir,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+  });
 }

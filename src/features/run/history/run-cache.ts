@@ -8,7 +8,7 @@ import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 
 /** Raise it when the shape or the meaning of a cached value changes. */
-const VERSION = 1;
+const VERSION = 2;
 
 export interface RunCache<T> {
   get(): T | undefined;

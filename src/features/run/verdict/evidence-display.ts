@@ -17,3 +17,4 @@ export { reproductionPaths, fileListText, type Labelled, type TaskContent, taskC
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';
+export { isLockFile } from './core/screening/file-roles.ts';

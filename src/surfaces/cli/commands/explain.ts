@@ -34,15 +34,16 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
       'skein explain requires a task id, a halt id, or the id or idempotency key of a message',
       'skein explain 3',
     );
-  const explained = await operateOnHistory(flags, surface, explainTarget(subject, named), (one) =>
-    explainSubject(one, subject, named, flags.text('user')),
-  );
+  const [explained, followUps] = await operateOnHistory(flags, surface, explainTarget(subject, named), async (deployment) => {
+    const first = await explainSubject(deployment, subject, named, flags.text('user'));
+    return [first, await Promise.all((first.followUps ?? []).map((id) => explainSubject(deployment, id, first.run)))] as const;
+  });
   const { run, lines, left, task, mismatches = [] } = explained;
   const isHalt = subject.startsWith('halt/');
   const start = lines[0]!.at;
   const text: Reply['text'] = (style) => {
     // A subject that only Skein's own agents handled has no story.
-    const story = isHalt || flags.on('trace') ? [] : storyOf(explained);
+    const story = isHalt || flags.on('trace') ? [] : [explained, ...followUps].flatMap(storyOf);
     const name = task?.spec.id ?? subject;
     const title = task === undefined ? '' : titleBeside(name, task.spec.title);
     const heading = [style.paint('strong', clean(name)), title, `${run === null ? '' : `in run ${run}, `}from ${iso(start)}`];

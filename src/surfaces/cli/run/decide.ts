@@ -24,6 +24,7 @@ import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
+import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
 /** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch. */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
@@ -122,6 +123,7 @@ async function refreshSummary(runs: Runs, view: RunView, surface: Surface): Prom
     agentsFound: [],
     notes: [],
     interrupted: false,
+    sizes: await readChangeSizes(runs.repository, view),
   };
   const summary = summarise(view, context);
   if (summary.endedAt !== null) await keepReport(runs, summary, view, surface);
@@ -145,7 +147,7 @@ function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
 }
 
 function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
-  const id = style.paint('strong', clean(task.id));
+  const id = style.paint('strong', clean(task.follows ?? task.id));
   if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
   if (task.state === 'landed')
     return [`${id} is ready as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];

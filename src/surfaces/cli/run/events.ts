@@ -10,7 +10,7 @@ import { completionText } from '../../../core/protocol/runs/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';
-import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
+import { maxAttemptCount, findingDocument, iso, verdictDocument, conflictField } from '../../shared/summary.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
 
@@ -121,8 +121,12 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
     const known = new Map((old?.attempts ?? []).map((attempt) => [attempt.fence, attempt]));
     for (const attempt of byNumber(task.attempts)) {
       // `tier` is the level of escalation: 1 for a first attempt, 2 for the same agent again, and 3 for a fresh agent.
-      const { fence, agent, tier, outcome, role, isCandidate } = attempt;
-      const purpose = { ...(role === undefined ? {} : { role }), ...(isCandidate === true ? { candidate: isCandidate } : {}) };
+      const { fence, agent, tier, outcome, role, isCandidate, resolves } = attempt;
+      const purpose = {
+        ...(resolves === undefined ? {} : { resolves }),
+        ...(role === undefined ? {} : { role }),
+        ...(isCandidate === true ? { candidate: isCandidate } : {}),
+      };
       if (!known.has(fence)) events.push({ type: 'attempt-started', task: task.spec.id, fence, agent, tier, ...purpose });
       if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running')
         events.push({
@@ -131,6 +135,7 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
           fence,
           agent,
           outcome,
+          ...conflictField(attempt),
           cost: attempt.cost ?? 'unknown',
           ...estimateFlag([attempt]),
           violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),

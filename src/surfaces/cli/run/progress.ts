@@ -32,6 +32,8 @@ import { newAlerts } from './events.ts';
 import { checkStatusText, concernsUser, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
+import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
+import { wholeTasks } from '../../../features/run/task-rounds.ts';
 
 export const ROWS_MAX = 12; // further tasks are only counted
 
@@ -93,12 +95,17 @@ export function frame(
     if (activity !== null) addDetail(`     ${activityText(activity, style)}`);
   }
   for (const task of tasks.filter(isPaused).slice(0, PAUSED_MAX))
-    addDetail(`  ${symbol(style, 'waiting')}  ${clean(task.spec.id)}  ${clean(task.detail)}`);
+    addDetail(`  ${symbol(style, 'waiting')}  ${taskName(task)}  ${clean(task.detail)}`);
   const more = rows.length - shown.length;
   const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
   const counts = [more > 0 ? `${more} more running` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
   if (counts.length > 0) lines.push(style.paint('dim', `  ${symbol(style, 'waiting')} ${counts.join(', ')}`));
   return lines;
+}
+
+/** A follow-up goes by the id of the task that it continues. */
+function taskName({ spec, follows }: work.TaskRecord): string {
+  return clean(follows ?? spec.id);
 }
 
 /** Whether the task waits to continue, as after a rate limit. Its `detail` gives the reason. */
@@ -108,7 +115,8 @@ function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
 
 /** The run's phase, task counts, time and cost in one line. */
 export function headLine(view: RunView, now: number, style: Style, label: string): string {
-  const { run, tasks } = view;
+  const { run } = view;
+  const tasks = wholeTasks(view.tasks);
   const limit = run.spec.limits.wallTime === NO_TIME_LIMIT_MS ? '' : ` of ${clock(run.deadline - run.startedAt)}`;
   const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
   const known = costAmount(run.spent, estimateFlag(Object.values(run.used ?? {})));
@@ -117,7 +125,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const cost = costMax === null ? spent : `${spent} of ${money(costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
-  if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} done`);
+  if (tasks.length > 0) parts.push(`${tasks.filter((task) => task.state === 'landed').length}/${tasks.length} done`);
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
   const asking = tasks.filter((task) => task.state === 'needs-input').length;
@@ -135,18 +143,18 @@ function activeRow(task: work.TaskRecord, now: number, style: Style, candidates:
   const queued = task.state === 'queued' || task.state === 'landing';
   // A wrapped row would break the redraw, so a narrow terminal gets fewer columns.
   const wide = style.width >= 80;
-  const candidate = attempt?.isCandidate === true ? attemptRole(attempt, task.attempts, candidates) : '';
-  const retry = candidate === '' && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
+  const role = attempt !== undefined && attempt.role === undefined ? attemptRole(attempt, task.attempts, candidates) : '';
+  const retry = role === '' && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
   const conflict = task.conflicts > 0 && attempt?.outcome === 'running';
   return [
     conflict
       ? { text: symbol(style, 'conflict'), tone: 'conflict' }
       : { text: symbol(style, queued ? 'queued' : 'working'), tone: 'dim' },
-    { text: clean(task.spec.id) },
-    { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
+    { text: taskName(task) },
+    { text: titleBeside(task.follows ?? task.spec.id, task.spec.title), tone: 'dim' },
     { text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : stateText(task), tone: 'dim' },
     { text: wide ? clean(attempt?.agent ?? '') : '', tone: 'dim' },
-    { text: wide ? candidate || retry : '', tone: retry === '' ? 'dim' : 'plain' },
+    { text: wide ? role || retry : '', tone: retry === '' ? 'dim' : 'plain' },
     { text: attempt === undefined ? '' : clock(now - attempt.startedAt), tone: 'dim' },
   ];
 }
@@ -203,7 +211,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
   for (const task of after.tasks) {
     const old = earlier.get(task.spec.id);
     if (old === task) continue;
-    const name = `${clean(task.spec.id)} ${titleBeside(task.spec.id, task.spec.title)}`.trim();
+    const name = `${taskName(task)} ${titleBeside(task.follows ?? task.spec.id, task.spec.title)}`.trim();
     const endedAttempts = new Set(
       (old?.attempts ?? []).filter((attempt) => attempt.outcome !== 'running').map((attempt) => attempt.fence),
     );
@@ -213,7 +221,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         news.push(...reproductionNews(task, attempt, style));
         continue;
       }
-      const subject = `${clean(task.spec.id)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
+      const subject = `${taskName(task)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
       const first = attempt.violations[0];
       const because = first === undefined ? '' : `, ${clean(violationText(first))}`;
       if (attempt.outcome === 'refused')
@@ -231,34 +239,38 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         );
       if (isRejected(attempt) && (attempt.said ?? '') !== '')
         news.push(style.paint('dim', clip(style, `  agent output: ${clean(attempt.said!)}`, style.width)));
-      if (attempt.outcome === 'conflict')
+      if (attempt.outcome === 'conflict') {
+        const text = `${symbol(style, 'conflict')} ${taskName(task)} has a ${clean(conflictText(attempt))}`;
+        news.push(...wrap(style, text, 0).map((line) => style.paint('conflict', line)));
+      }
+      if (attempt.resolves !== undefined && old?.attempts.some(({ fence }) => fence === attempt.fence) !== true)
         news.push(
-          style.paint(
-            'conflict',
-            clip(
-              style,
-              `${symbol(style, 'conflict')} ${clean(task.spec.id)} conflicts with a finished change; retrying on the new tip`,
-              style.width,
-            ),
+          clip(
+            style,
+            `${symbol(style, 'between')} ${taskName(task)}: ${clean(attempt.agent)} is resolving the conflict`,
+            style.width,
           ),
         );
     }
     for (const { reason } of newlySentBack(after.run, old, task)) {
-      const text = `${symbol(style, 'between')} ${clean(task.spec.id)} was sent back${reason === '' ? '' : `: ${clean(reason)}`}`;
+      const text = `${symbol(style, 'between')} ${taskName(task)} was sent back${reason === '' ? '' : `: ${clean(reason)}`}`;
       news.push(clip(style, text, style.width));
     }
     if (task.state === 'landed' && old?.state !== 'landed')
-      news.push(style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} is ready`, style.width)));
+      news.push(
+        style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} is ready`, style.width)),
+        ...combinedNotes(task.combined).flatMap((note) => wrap(style, clean(note), 2)),
+      );
     if (task.state === 'held' && old?.state !== 'held') {
-      const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs review: ${clean(task.detail)}`;
+      const text = `${symbol(style, 'conflict')} ${taskName(task)} needs review: ${clean(task.detail)}`;
       news.push(style.paint('conflict', clip(style, text, style.width)));
     }
     if (task.state === 'needs-input' && old?.state !== 'needs-input') {
       const question = task.messages?.findLast(({ from }) => from === 'agent')?.text ?? task.detail;
       news.push(
-        style.paint('conflict', `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs input:`),
+        style.paint('conflict', `${symbol(style, 'conflict')} ${taskName(task)} needs input:`),
         ...question.split('\n').flatMap((line) => wrap(style, clean(line), 4)),
-        `  answer in another terminal: skein reply ${after.run.spec.run} ${clean(shellWord(task.spec.id))} -m TEXT`,
+        `  answer in another terminal: skein reply ${after.run.spec.run} ${clean(shellWord(task.follows ?? task.spec.id))} -m TEXT`,
       );
     }
     if (task.state === 'open' && old?.state !== 'open') {

@@ -15,7 +15,7 @@ import { exitText, ruleName, taskDetailText } from '../../../core/structures/pla
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { fileListText, unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
-import { changeNotes } from '../../shared/change-notes.ts';
+import { changeNotes, conflictNotes, conflictText } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -35,9 +35,10 @@ import {
   type Verdict,
 } from '../../shared/summary-text.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
+import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
 type Attempt = Task['attempts'][number];
 
-const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
+const OUTCOME_EXPLANATIONS: Record<Exclude<Attempt['outcome'], 'conflict'>, string> = {
   running: 'still running',
   reproduced: 'wrote the reproduction',
   'sent-back': 'sent back for more evidence',
@@ -49,7 +50,6 @@ const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
   asked: 'the agent needs input',
   continued: 'continued after a reply',
   refused: 'no reason was recorded',
-  conflict: 'conflicted with another change on the branch',
   interrupted: 'interrupted; does not count as an attempt',
   'agent-failed': 'the agent failed and made no change',
 };
@@ -68,13 +68,14 @@ export function runReportLines(
   shownNotes: ReadonlySet<string> = new Set(),
   delivered: ReadonlySet<string> = new Set(),
 ): string[] {
-  const summary = withoutRepeatedNotes(whole, shownNotes);
+  const summary = { ...withoutRepeatedNotes(whole, shownNotes), tasks: wholeTaskDocuments(whole.tasks) };
   const { tasks } = summary;
   const lines = [headline(summary, style)];
   if (tasks.length === 0 && summary.skipped === undefined) lines.push(...repositoryOverview(summary, style));
   else if (tasks.length > 0) {
     const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
-    if (nonSuggestions.length > 0) lines.push(...finishedParts(summary.run, nonSuggestions, delivered, style));
+    if (nonSuggestions.length > 0)
+      lines.push(...finishedParts(summary.run, nonSuggestions, deliveredTasks(whole.tasks, delivered), style));
     lines.push(
       ...sentBackPart(tasks, style),
       ...rejectedPart(tasks, style),
@@ -86,12 +87,12 @@ export function runReportLines(
     lines.push(...findingsPart(summary, style));
     // `swarm.why` explains whether running agents in parallel would pay off.
     if (summary.swarm !== null) lines.push('', ...wrap(style, summary.swarm.why, 0));
-    lines.push('', ...checksLine(summary, style), ...cautionLines(summary, style));
+    lines.push('', ...checksLine(whole, style), ...cautionLines(summary, style));
   }
   lines.push(...rememberedPart(summary, style), ...footer(summary, style));
   const next = [
     ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? continueCommands(summary) : []),
-    ...(summary.landed > delivered.size
+    ...(whole.tasks.some(({ id, state, merge }) => state === 'landed' && merge === undefined && !delivered.has(id))
       ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`]
       : []),
   ];
@@ -179,6 +180,10 @@ function finishedLines(landed: readonly Task[], style: Style): string[] {
   ]);
 }
 
+function earlierRoundsNote({ follows }: Task): string {
+  return follows === undefined ? '' : 'the change of its earlier rounds is kept';
+}
+
 function filesText({ content }: Task, max: number): string {
   return content === undefined || content.filesTotal === 0 ? '' : `files: ${fileListText(content, max)}`;
 }
@@ -205,6 +210,7 @@ function inputPart({ tasks }: RunSummary, style: Style): string[] {
     // Reuses only the title line of `heldLines`.
     ...heldLines({ ...task, lastMessage: '' }, style).slice(0, 1),
     ...(task.lastMessage ?? '').split('\n').flatMap((line) => wrap(style, clean(line), 6)),
+    ...dimLines(style, earlierRoundsNote(task)),
     ...nextLine(task, style),
   ]);
   return ['', sectionTitle(style, 'needs input', plural(asking.length, 'task')), ...lines];
@@ -316,6 +322,7 @@ function groupRejections({ attempts }: Task, style: Style): Rejection[] {
 }
 
 function reasons(attempt: Attempt, style: Style): string[] {
+  if (attempt.outcome === 'conflict') return dimLines(style, conflictText(attempt));
   if (attempt.violations.length === 0) {
     const how = OUTCOME_EXPLANATIONS[attempt.outcome];
     if (attempt.failure === '') return [`      ${style.paint('dim', how)}`];
@@ -385,6 +392,7 @@ function openPart(summary: RunSummary, style: Style): string[] {
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
       ...(isUntried(unfinished[i]!) ? whyUntried(unfinished[i]!, style) : []),
+      ...[...conflictNotes(unfinished[i]!), earlierRoundsNote(unfinished[i]!)].flatMap((note) => dimLines(style, note)),
       // The message of a rejected attempt is already shown in the "rejected" section.
       ...(unfinished[i]!.attempts.slice(-1).some(isRejected) ? [] : messageLines(unfinished[i]!.lastMessage, style)),
       ...nextLine(unfinished[i]!, style),
@@ -596,7 +604,7 @@ function footer(summary: RunSummary, style: Style): string[] {
 
 /** Lists a run's unfinished tasks with all their attempts, for a user who takes them over. */
 export function openTasks(summary: RunSummary, style: Style): string[] {
-  const open = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
+  const open = wholeTaskDocuments(summary.tasks).filter((task) => !['landed', 'blocked'].includes(task.state));
   const reportLine = summary.report === null ? [] : [`${style.paint('strong', 'report'.padEnd(8))}${clean(summary.report)}`];
   if (open.length === 0) return [`run ${summary.run} has no open tasks`, ...reportLine];
   const lines: string[] = [...reportLine, ...(reportLine.length > 0 ? [''] : [])];

@@ -3,6 +3,7 @@ import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { readDiff } from '../../shared/diff/diff.ts';
 import { type DiffMark, type LineMark, markLegend } from '../../shared/diff-marks.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
+import { isFolded } from '../../shared/folded-files.ts';
 
 export function diffLines(diff: string, style: Style, marks: readonly DiffMark[] = []): string[] {
   const lines = diff.replace(/\n$/, '').split('\n');
@@ -17,6 +18,21 @@ export function diffLines(diff: string, style: Style, marks: readonly DiffMark[]
     return [`${style.paint('conflict', symbol)} ${line}`, ...notes.map((note) => style.paint('conflict', `  ^ ${clean(note)}`))];
   });
   return [...body, '', ...legend];
+}
+
+/** Takes the long changes of lock files out of a patch. `folded` has a line for each. */
+export function foldLockFiles(diff: string): { readonly rest: string; readonly folded: string[] } {
+  const folded: string[] = [];
+  const kept = diff.split(/(?<=\n)(?=diff --git )/).filter((section) => {
+    const [, path = ''] = /^diff --git a\/(.+) b\/\1\n/.exec(section) ?? [];
+    const hunks = section.slice(section.indexOf('\n@@ '));
+    const added = hunks.split('\n+').length - 1;
+    const removed = hunks.split('\n-').length - 1;
+    if (!isFolded(path, added + removed)) return true;
+    folded.push(`${path}  +${added} -${removed}  lock file, folded; git show and --json have its lines`);
+    return false;
+  });
+  return { rest: kept.join(''), folded };
 }
 
 /** Finds the marked lines of a patch. Git lists a file's removed lines, and its added lines, in the order of its rows. */

@@ -30,6 +30,9 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 import { labelText } from '../../../core/protocol/runs/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { waitingLines } from '../../shared/waiting-tasks.ts';
+import { countTasks, wholeTasks } from '../../../features/run/task-rounds.ts';
+import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
+import { conflictText } from '../../shared/change-notes.ts';
 
 /** The name of the symbol to show for each task state. */
 const STATE_SYMBOLS = {
@@ -66,7 +69,10 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
   const list = await listTasks(runs);
   const document = runStatusDocument(status, read, list);
   const { inbox } = document;
-  const known = { landed: list.landed.get(run), listed: new Set(inbox.flatMap((one) => (one.run === run ? one.task : []))) };
+  const known = {
+    landed: list.landed.get(run),
+    listed: new Set(inbox.flatMap((one) => (one.run === run ? (one.follows ?? one.task) : []))),
+  };
   // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
   const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
@@ -109,7 +115,9 @@ export function statusText(
   agents: readonly Activity[] = [],
   { landed = new Set(), listed = new Set() }: Partial<Record<'landed' | 'listed', ReadonlySet<string> | undefined>> = {},
 ): string[] {
-  const { view } = reading;
+  const view = { ...reading.view, tasks: wholeTasks(reading.view.tasks) };
+  const documents = wholeTaskDocuments(summary.tasks);
+  const delivered = deliveredTasks(summary.tasks, landed);
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
   if (reading.state === 'stored') {
@@ -128,11 +136,11 @@ export function statusText(
     },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: landed.has(task.spec.id) ? 'landed' : stateText(task), tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim' },
+    { text: delivered.has(task.spec.id) ? 'landed' : stateText(task), tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim' },
     {
       text: NEEDS_PERSON.has(task.state)
         ? ''
-        : clean(taskDetailText(task.detail) || labelText(summary.tasks[i]?.completion ?? '', task.evidence)),
+        : clean(taskDetailText(task.detail) || labelText(documents[i]?.completion ?? '', task.evidence)),
       tone: 'dim',
     },
   ]);
@@ -141,7 +149,7 @@ export function statusText(
   if (tasks.length > 0)
     lines.push(
       '',
-      sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} done`),
+      sectionTitle(style, 'tasks', `${countTasks(view.tasks).landed} of ${view.tasks.length} done`),
       ...table(style, tasks, [4, 2, 1]).flatMap((row, i) => [row, ...causeLines(view.tasks[i]!)]),
     );
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
@@ -184,7 +192,9 @@ export function statusText(
             ? attempt.lane === undefined
               ? stateText(task)
               : 'waiting'
-            : outcomeText(attempt.outcome, attempt.role, attempt.isCorrection, attempt.isRevision),
+            : attempt.outcome === 'conflict'
+              ? clean(conflictText(attempt))
+              : outcomeText(attempt.outcome, attempt.role, attempt.isCorrection, attempt.isRevision),
         tone: isRejected(attempt) ? 'alarm' : 'dim',
       },
       { text: formatAttemptCost(task, attempt) },
@@ -198,7 +208,7 @@ export function statusText(
     lines.push(
       '',
       hasCost ? sectionTitle(style, 'cost', costText(summary.cost)) : sectionTitle(style, 'attempts', ''),
-      ...table(style, attemptRows, [0]),
+      ...table(style, attemptRows, [0, 2]),
     );
   const reported = summary.used.filter(({ cost, tokens }) => cost !== 'unknown' || tokens !== 'unknown');
   const used = reported.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [

@@ -15,6 +15,7 @@ import { traceSession } from './trace.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
+import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
 export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */
@@ -195,7 +196,12 @@ export async function superviseRun(
   // Estimates whether concurrent agents would speed up the tasks that the run found.
   const swarm = await estimateSwarm(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
-  const ended = summarise(view, { ...common, interrupted: false, halts });
+  const ended = summarise(view, {
+    ...common,
+    interrupted: false,
+    halts,
+    sizes: await readChangeSizes(options.fleet.repository, view),
+  });
   const savedReport = await keepReport(options.fleet, ended, view, surface);
   const summary = {
     ...ended,

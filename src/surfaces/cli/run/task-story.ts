@@ -8,6 +8,7 @@ import type { ExplanationLine } from '../../../platform/index.ts';
 import { attemptName, byNumber } from '../../shared/attempt-text.ts';
 import { outcomeText, stateText } from '../../shared/summary-text.ts';
 import { costAmount } from '../../shared/terminal.ts';
+import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
 
 const FILES_MAX = 5;
 const VIOLATIONS_MAX = 5;
@@ -34,7 +35,12 @@ export function taskStory(run: string, task: work.TaskRecord, lines: readonly Ex
   });
   const others = told.filter(({ attempt }) => !task.attempts.some(({ fence }) => fence === attempt));
   const passages = [...others, ...attempts].toSorted((a, b) => a.at - b.at);
-  return [...passages, { at: Math.max(lines.at(-1)!.at, passages.at(-1)?.at ?? 0), text: taskResult(run, task) }];
+  // A reply can follow the commit, and begins the next round.
+  const committedAt = task.attempts.findLast(({ outcome }) => outcome === 'landed')?.endedAt;
+  const at = committedAt ?? Math.max(lines.at(-1)!.at, passages.at(-1)?.at ?? 0);
+  return [...passages, { at, text: taskResult(run, task), details: combinedNotes(task.combined) }].toSorted(
+    (a, b) => a.at - b.at,
+  );
 }
 
 function attemptHeading(attempt: work.AttemptRecord, task: work.TaskRecord): string {
@@ -60,7 +66,8 @@ function workDone({ files, filesTotal, said = '', decisionRecord }: work.Attempt
   ];
 }
 
-function attemptResult({ outcome, role, violations, failure }: work.AttemptRecord, task: work.TaskRecord): string[] {
+function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): string[] {
+  const { outcome, role, violations, failure } = attempt;
   const result = outcomeText(outcome, role);
   if (outcome === 'landed') {
     const passed = task.verdicts.filter(({ status }) => status === 'green').map(({ check }) => check);
@@ -68,7 +75,7 @@ function attemptResult({ outcome, role, violations, failure }: work.AttemptRecor
   }
   // The ledger's lines already have the question, and the reasons for the review.
   if (outcome === 'held' || outcome === 'asked') return [];
-  if (outcome === 'conflict') return ['conflicted with a change that finished first'];
+  if (outcome === 'conflict') return [conflictText(attempt)];
   if (outcome === 'outscored') return ['another candidate was chosen'];
   if (violations.length === 0)
     return [outcome === 'agent-failed' && failure !== '' ? `${result}: ${failure.split('\n')[0]}` : result];

@@ -106,7 +106,10 @@ function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownF
   const lines = form === 'lines' || !hasList ? 'yes' : form === undefined ? areLinesTasks(outline) : 'no';
   if (lines === 'yes') return lineTasks(outline, isMarkdownFile, diagnostics);
   if (form === undefined && blocks.some((block) => block.kind === 'heading' && block.level > 1))
-    diagnostics.note(0, 'list items are read as tasks and headings as their sections; for the reverse, use --read-as headings, and for a specification, skein plan --from');
+    diagnostics.note(
+      0,
+      'list items are read as tasks and headings as their sections; for the reverse, use --read-as headings, and for a specification, skein plan --from',
+    );
   else if (lines === 'perhaps')
     diagnostics.note(0, 'list items are read as tasks, and the other lines are not; for the reverse, use --read-as lines');
   return [...blocks];

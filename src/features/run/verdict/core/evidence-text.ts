@@ -18,6 +18,8 @@ export const NOT_MEASURED = 'test strength not measured';
 /** The stored reasons for a measurement that nobody asked for. Only JSON lists those. */
 export const NEEDS_FULL = 'they are tried with --evidence full';
 export const SWITCHED_OFF = 'it is switched off';
+/** Worth saying of the lines only: without tests, nobody expects hunks or mutants to be tried. */
+export const NO_TESTS = 'there is no usable test check';
 
 type Described = work.Measurements & Pick<work.Evidence, 'candidates'>;
 
@@ -66,7 +68,12 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
 }
 
 function withoutUnrequested(measured: work.Measurements): work.Measurements {
-  return { ...measured, notMeasured: measured.notMeasured.filter(({ why }) => why !== NEEDS_FULL && why !== SWITCHED_OFF) };
+  return {
+    ...measured,
+    notMeasured: measured.notMeasured.filter(
+      ({ what, why }) => why !== NEEDS_FULL && why !== SWITCHED_OFF && (why !== NO_TESTS || what === 'lines'),
+    ),
+  };
 }
 
 function reproductionLines(reproduction: work.ReproductionResult | undefined, named: number): string[] {

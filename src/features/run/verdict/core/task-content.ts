@@ -39,6 +39,12 @@ export function reproductionPaths(task: work.TaskRecord): ReadonlySet<string> {
   ]);
 }
 
+/** The reproduction of a held change that could not be tested yet. An approval commits it with the change, if it then passes. */
+export function pendingReproduction({ state, reproduction, evidence }: work.TaskRecord): work.Reproduction | undefined {
+  const isUntried = state === 'held' && evidence?.reproduction === undefined;
+  return isUntried && reproduction !== undefined && !('missing' in reproduction) ? reproduction : undefined;
+}
+
 function authorsFiles({ attempts }: work.TaskRecord): readonly work.FileChange[] {
   return attempts.findLast(({ outcome }) => outcome === 'reproduced')?.files ?? [];
 }

@@ -17,7 +17,7 @@ import { FaultRunner, type Suite, totalDuration } from './fault-runner.ts';
 import { limitingEachProgram } from './program-limits.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW, TimeBudget } from './time-budget.ts';
 import { type Faults, listFaults, markUnreached, tryFaults } from './try-faults.ts';
-import { NEEDS_FULL, SWITCHED_OFF } from '../core/evidence-text.ts';
+import { NEEDS_FULL, NO_TESTS, SWITCHED_OFF } from '../core/evidence-text.ts';
 
 /** A reproduction that passes with the change: its files, and the checks that run it, with their verdicts. */
 export interface PassingReproduction {
@@ -27,7 +27,6 @@ export interface PassingReproduction {
 
 const REASON_CHARS_MAX = 160;
 const CHECKS_NAMED = 10;
-const NO_TESTS = 'there is no usable test check';
 const NOT_SEEN = 'the tests use the file in a way that coverage does not show';
 const TOO_LARGE = 'the change is too large to read in full';
 

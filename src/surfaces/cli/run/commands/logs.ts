@@ -74,8 +74,11 @@ async function printRun({ repository }: Runs, selected: Selection, flags: Parsed
       : documentPrinter(surface, run, task);
   if (!json) for (const line of earlierRunNote(selected)) surface.stdout.write(`${line}\n`);
   const transcripts = new RunTranscripts(repository, run);
-  for await (const attempt of attemptsSoFar(repository, selected, transcripts)) printer.attempt(attempt);
-  if (follows) await follow(transcripts, task, printer, surface);
+  // People read a task with its follow-ups, whereas JSON has one round.
+  const rounds = [task, ...reading.view.tasks.flatMap((other) => (!json && other.follows === task ? other.spec.id : []))];
+  for (const round of rounds)
+    for await (const attempt of attemptsSoFar(repository, { reading, task: round }, transcripts)) printer.attempt(attempt);
+  if (follows) await follow(transcripts, rounds.at(-1) ?? null, printer, surface);
   printer.end();
   return 0;
 }

@@ -30,7 +30,7 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   if (resumed !== null) {
     const json = wantsJson(surface, flags.on('json'));
     const what = attempt === null ? 'your edits were' : `the change of attempt ${attempt} was`;
-    const notes = edited ? [`${what} handed in for task ${task.spec.id}`] : [];
+    const notes = edited ? [`${what} handed in for task ${task.follows ?? task.spec.id}`] : [];
     return superviseRun(resumed, createRunDisplay(surface, json), surface, {
       fleet: runs,
       json,
@@ -44,7 +44,9 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   return {
     document: { schema: 'skein.reply.v1', run, task: taskDocument(run, task), edited, next },
     text: (style) => [
-      clean(`task ${task.spec.id} has your ${edited ? 'edits' : 'reply'}${isWorking ? '' : ', but the run is stopping'}`),
+      clean(
+        `task ${task.follows ?? task.spec.id} has your ${edited ? 'edits' : 'reply'}${isWorking ? '' : ', but the run is stopping'}`,
+      ),
       `${style.paint('dim', 'next:')}  ${clean(next)}`,
     ],
   };

@@ -12,9 +12,10 @@ import { operate } from '../../deployment.ts';
 import { waitingLines } from '../../../shared/waiting-tasks.ts';
 import { askWhichTask } from '../chosen-task.ts';
 import { heldLines, verdictRow } from '../report.ts';
-import { diffLines } from '../review-diff.ts';
+import { diffLines, foldLockFiles } from '../review-diff.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
-import { clean, plural, type Style, table } from '../../../shared/terminal.ts';
+import { clean, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
+import { PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
 
 type Shown = Review['shown'][number];
 
@@ -22,12 +23,12 @@ export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Re
   const review = await operate(flags, surface, reviewTarget(flags), (deployment) =>
     readReview(deployment, flags.words, locationArguments(flags), askWhichTask(surface)),
   );
-  const { run, shown, inbox, unreadableRuns, named, messages } = review;
+  const { run, tasks: shown, inbox, unreadableRuns, named, messages } = review;
   const text: Reply['text'] = (style) => {
     const listed = messages === null ? [] : messageLines(messages, flags, style);
     if (run === null) return listed;
     const isHeldHere = (one: (typeof inbox)[number]): boolean =>
-      one.run === run && shown.some(({ task, commands }) => commands !== null && task.id === one.task);
+      one.run === run && shown.some(({ rounds, commands }) => commands !== null && rounds.includes(one.task));
     const others = waitingLines(
       inbox.filter((one) => !isHeldHere(one)),
       unreadableRuns,
@@ -49,27 +50,38 @@ export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Re
 
 function changeLines(
   run: string,
-  { task, document, commands, marks, unmarked }: Shown,
+  { task, document, commands, marks, unmarked, rounds, commits, hasPendingTests, conversation }: Shown,
   withDiff: boolean,
   style: Style,
 ): string[] {
   const { commit, diff, verdicts } = document;
   const rows = verdicts.map((verdict) => verdictRow(verdict, '', style));
-  const head = [...heldLines(task, style), ...table(style, rows, [2], 6)];
+  const head = [
+    ...heldLines(conversation.length === 0 ? task : { ...task, lastMessage: '' }, style),
+    ...conversation.flatMap(({ by, text }) => [`      ${style.paint('dim', clean(by))}`, ...wrap(style, clean(text), 8)]),
+    ...table(style, rows, [2], 6),
+  ];
   const withCommands = (lines: readonly string[], first: string): string[] => [
     ...lines,
     ...[first, ...Object.values(commands ?? {})].map((line) => `      ${line}`),
   ];
   if (commit === null) return head;
   if (!withDiff) return withCommands(head, `skein review ${run} ${shellWord(task.id)}`);
+  const { rest, folded } = foldLockFiles(diff ?? '');
   const body =
     diff === null
       ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
-      : ['', ...diffLines(diff, style, marks), ''];
-  const notes = unmarked.map((path) =>
-    style.paint('dim', `${clean(path)} has no marks, because another task changed it meanwhile`),
-  );
-  return withCommands([...head, ...body, ...notes, ...reproductionLines(document, style)], `git show ${commit.slice(0, 12)}`);
+      : ['', ...diffLines(rest, style, marks), ''];
+  const review = (id: string): string => `skein review ${run} ${shellWord(id)}`;
+  const notes = [
+    ...folded,
+    ...unmarked.map((path) => `${path} has no marks, because another task changed it meanwhile`),
+    ...(hasPendingTests ? [PENDING_TESTS_NOTE] : []),
+    ...(rounds.length > 1 ? [`the change of ${rounds.length} rounds; the last one alone: ${review(rounds.at(-1)!)}`] : []),
+    ...(rounds.length === 1 && task.follows !== undefined ? [`one round; the whole change: ${review(task.follows)}`] : []),
+  ].map((note) => style.paint('dim', clean(note)));
+  const show = `git show ${commits.map((each) => each.slice(0, 12)).join(' ')}`;
+  return withCommands([...head, ...body, ...notes, ...reproductionLines(document, style)], show);
 }
 
 /** The other side of a change that fails its reproduction: the tests, and how they fail. */

@@ -67,7 +67,10 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
       { text: row.run, tone: 'strong' },
       { text: row.phase, tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim' },
       { text: row.reason === 'done' ? '' : stopReasonText(row.reason), tone: 'dim' },
-      { text: row.tasks === 0 ? 'no tasks' : `${row.landed} of ${plural(row.tasks, 'task')} done` },
+      {
+        text:
+          row.tasks === 0 ? 'no tasks' : `${(row.grouped ?? row).landed} of ${plural((row.grouped ?? row).tasks, 'task')} done`,
+      },
       { text: row.cost === undefined ? '' : formatRunCost(row.cost) },
       { text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '), tone: 'dim' },
       { text: row.branch.replace('refs/heads/', ''), tone: 'dim' },

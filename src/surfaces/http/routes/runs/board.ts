@@ -16,7 +16,7 @@ import { type AllTasks, readAllTasks } from '../fleets/fleet-tasks-data.ts';
 import { Unreadable } from '../inbox/inbox-sources.ts';
 import { type RunDigest, findRun, RUN_PARAMS, runReader, taskList } from './runs-data.ts';
 import { fleetTaskPlace, readPlaces, type RunPlaces } from './runs-places.ts';
-import { ColumnCounts, COLUMNS, LABELLED, orNull, Place, Text, Ticket } from './runs-schemas.ts';
+import { ColumnCounts, COLUMNS, LABELLED, orNull, Place, Text, Ticket, GROUPED } from './runs-schemas.ts';
 
 type Column = (typeof COLUMNS)[number];
 
@@ -59,12 +59,11 @@ const Card = Type.Object(
 /**
  * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds.
  *
- * `of` is set only for the task of a run. For a follow-up task, `follows` is the id of the original task. `work` is set
- * only for the task of a fleet.
+ * `of` is set only for the task of a run. `work` is set only for the task of a fleet.
  */
 type Entry = Omit<Static<typeof Card>, 'since' | 'place'> & {
   readonly at: number;
-  readonly of?: { readonly digest: RunDigest; readonly follows: string | undefined };
+  readonly of?: { readonly digest: RunDigest; readonly original: string; readonly isGrouped: boolean };
   readonly work?: FleetTask['work'];
 };
 
@@ -78,6 +77,7 @@ export const BOARD_ROUTES: readonly Route[] = [
     live: 1000,
     query: Type.Object({
       ...PAGE,
+      ...GROUPED,
       column: Type.Optional(
         Type.Enum([...COLUMNS], { description: 'Pages through one column. Otherwise `limit` applies to each' }),
       ),
@@ -98,9 +98,10 @@ export const BOARD_ROUTES: readonly Route[] = [
         : readRun(context, query.run));
       const search = query.search?.toLowerCase() ?? '';
       const columnOf = await taskColumns(context, query.run);
-      const matching = [...runs.flatMap((digest) => runEntries(digest, columnOf)), ...ofFleets.map(fleetTaskEntry)].filter(
-        ({ task, title, ticket }) => `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
-      );
+      const matching = [
+        ...runs.flatMap((digest) => runEntries(digest, columnOf, query.grouped)),
+        ...ofFleets.map(fleetTaskEntry),
+      ].filter(({ task, title, ticket }) => `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search));
       const columns = Object.groupBy(matching, ({ column }) => column);
       const pages = (query.column === undefined ? COLUMNS : [query.column]).map((column) =>
         paginate(columns[column] ?? [], query, ({ at, run, fleet, agent, task, ticket }) => [
@@ -159,20 +160,23 @@ function columnForState(state: string): Column {
   return COLUMNS.find((column) => STATES[column]?.includes(state)) ?? 'working';
 }
 
-/** The cards for the tasks of one run. */
-function runEntries(digest: RunDigest, columnOf: ColumnOf): Entry[] {
+/** The cards for the tasks of one run. If `isGrouped`, a task and its follow-ups share one. */
+function runEntries(digest: RunDigest, columnOf: ColumnOf, isGrouped = false): Entry[] {
   const { row, tasks } = digest;
-  return tasks.map(({ id, follows, isMerge: _isMerge, ...task }) => {
+  const titles = new Map(tasks.map(({ id, title }) => [id, title]));
+  return tasks.flatMap(({ id, follows = id, isCurrent, isMerge: _isMerge, ...task }) => {
+    if (isGrouped && !isCurrent) return [];
     const state = displayedState(row.phase, task.state);
     const links = { fleet: null, ticket: null, pullRequest: null, landedOn: null };
     return {
       ...task,
       ...links,
       state,
-      column: columnOf(row.run, follows ?? id, state),
+      column: columnOf(row.run, follows, state),
       run: row.run,
       task: id,
-      of: { digest, follows },
+      ...(isGrouped && { task: follows, title: titles.get(follows)! }),
+      of: { digest, original: follows, isGrouped },
     };
   });
 }
@@ -219,9 +223,10 @@ async function withDeliveries(context: ApiContext, entries: readonly Entry[]): P
       continue;
     }
     const places = runs.get(of.digest)!;
-    const place = places.placeOf(card.task!);
+    const committed = of.isGrouped ? places.lastCommitted(of.original) : card.task!;
+    const place = card.state === 'landed' ? places.placeOf(committed) : null;
     const landedOn = place?.kind === 'user-branch' ? place.branch : null;
-    cards.push({ ...card, since: iso(at), place, landedOn, pullRequest: places.pullRequestOf(card.task!, of.follows) });
+    cards.push({ ...card, since: iso(at), place, landedOn, pullRequest: places.pullRequestOf(committed, of.original) });
   }
   return cards;
 }

@@ -8,6 +8,7 @@ import type { ChangedFile, FilePatch } from '../../../../features/run/index.ts';
 import type { DiffMark } from '../../../shared/diff-marks.ts';
 import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../../pagination.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+import { isFolded } from '../../../shared/folded-files.ts';
 
 const File = Type.Object(
   {
@@ -20,6 +21,7 @@ const File = Type.Object(
     removed: Count,
     heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
     isReproduction: Type.Boolean({ description: "Whether it has tests of the task's reproduction" }),
+    isFolded: Type.Boolean({ description: 'Whether it is a long change of a lock file, which a review shows on request' }),
     hasUncheckedLines: Type.Boolean({ description: 'Whether its diff marks lines that no test checks' }),
   },
   { title: 'ChangedFile' },
@@ -79,7 +81,19 @@ export function pageOfFiles(
     const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
     const heldFor = [...new Set(fileReasons.map(({ kind }) => kind))];
     const hasUncheckedLines = marks.some((mark) => mark.path === path);
-    return { path, from, status, modes, binary, added, removed, heldFor, isReproduction, hasUncheckedLines };
+    return {
+      path,
+      from,
+      status,
+      modes,
+      binary,
+      added,
+      removed,
+      heldFor,
+      isReproduction,
+      hasUncheckedLines,
+      isFolded: isFolded(path, added + removed),
+    };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
     // The sort key is a file's index. With `heldFirst`, the files that caused the hold get negative keys, which puts them first,

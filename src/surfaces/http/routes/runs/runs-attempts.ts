@@ -3,7 +3,6 @@
  * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { reproductionPaths } from '../../../../features/run/verdict/evidence-display.ts';
 import {
   allPatches,
   type ChangedFile,
@@ -15,7 +14,7 @@ import { requestLiveDiff } from '../../../../features/run/workspace/live-diff.ts
 import { storedOutput } from '../../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { attemptMarks, shownCommit } from '../../../shared/diff-marks.ts';
+import { attemptMarks, withoutShifted } from '../../../shared/diff-marks.ts';
 import { iso } from '../../../shared/summary.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
@@ -24,9 +23,12 @@ import { type Route, route } from '../../route.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
 import { findTask, runReader, TASK_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
+import { changeParts, isComposite, readTaskChange, type TaskChange } from '../../../../features/run/history/task-change.ts';
+import { roundsOf } from '../../../../features/run/task-rounds.ts';
 
 const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
 const Params = Type.Object({ ...TASK_PARAMS, attempt: Count });
+const CUMULATIVE = { cumulative: Type.Optional(Type.Boolean({ description: "Together with the task's earlier rounds" })) };
 /** The content of a transcript's cursor. */
 const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 const Event = Type.Object(
@@ -102,10 +104,10 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     summary: 'List the files that an attempt changed',
     role: 'viewer',
     params: Params,
-    query: FilesQuery,
+    query: Type.Object({ ...FilesQuery.properties, ...CUMULATIVE }),
     response: Files,
     async handle({ context, params, query }) {
-      const { change, commit, files, reasons, marks } = await findChange(context, params);
+      const { change, commit, files, reasons, marks } = await findChange(context, params, query.cumulative);
       return { ...pageOfFiles(change, files, reasons, query, marks), commit };
     },
   }),
@@ -116,17 +118,17 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     summary: 'Get the side-by-side diff of one changed file',
     role: 'viewer',
     params: Params,
-    query: Type.Object({ ...DIFF_QUERY, whole: Type.Optional(Type.Boolean({ description: 'With all unchanged lines' })) }),
+    query: Type.Object({
+      ...DIFF_QUERY,
+      ...CUMULATIVE,
+      whole: Type.Optional(Type.Boolean({ description: 'With all unchanged lines' })),
+    }),
     response: Diff,
     async handle({ context, params, query }) {
-      const { repository, commit, files, marks, readPatches } = await findChange(context, params);
+      const { files, marks, readPatch } = await findChange(context, params, query.cumulative);
       const file = files.find(({ path }) => path === query.path);
       if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
-      const read = async (): Promise<FilePatch> => {
-        const patch = query.whole === true ? undefined : (await readPatches())?.[files.indexOf(file)];
-        return patch === undefined ? filePatch(repository, commit, file, query.whole) : { patch };
-      };
-      return pageOfDiff(file, read, query.cursor, marks);
+      return pageOfDiff(file, () => readPatch(files.indexOf(file), query.whole === true), query.cursor, marks);
     },
   }),
   route({
@@ -173,33 +175,54 @@ async function findAttempt(context: ApiContext, which: AttemptAddress) {
  * a client cannot read arbitrary commits. A change that contains a secret is never put in that record, so it cannot be read
  * either.
  */
-async function findChange(context: ApiContext, which: AttemptAddress) {
+async function findChange(context: ApiContext, which: AttemptAddress, isCumulative = false) {
   const { fleet, view, task, attempt } = await findAttempt(context, which);
-  const { repository } = fleet;
-  const { change } = attempt;
-  if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
-  const commit = shownCommit(task, attempt)!;
-  // Cache the last commit's files and patches, because the console asks for many diffs of one change.
-  const cache = await context.shared<{ last?: ReadCommit }>('changed files', () => ({}));
-  const read: ReadCommit =
-    cache.last?.commit === commit ? cache.last : { commit, files: unwrap(await changedFiles(repository, commit)) };
-  cache.last = read;
-  const tests = new Set(commit === change ? [] : reproductionPaths(task));
+  const rounds = isCumulative ? roundsOf(view.tasks, task) : [task];
+  const parts = changeParts(rounds.slice(0, rounds.indexOf(task) + 1), attempt);
+  const commit = parts.at(-1)?.commit;
+  if (commit === undefined) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
+
+  // Cache the last change's files and patches, because the console asks for many diffs of one change.
+  const cache = await context.shared<{ last?: { key: string; read: ReadChange } }>('changed files', () => ({}));
+  const key = JSON.stringify(parts);
+  const read = cache.last?.key === key ? cache.last.read : await readChange(fleet.repository, which.run, parts);
+  cache.last = { key, read };
   return {
-    repository,
-    change,
+    ...read,
+    change: attempt.change ?? commit,
     commit,
-    files: read.files.map((file) => ({ ...file, isReproduction: tests.has(file.path) })),
-    readPatches: () => (read.patches ??= allPatches(repository, commit, read.files).catch(() => null)),
-    marks: attemptMarks(view.tasks, task, attempt).marks,
+    marks: withoutShifted(attemptMarks(view.tasks, task, attempt), read.shifted).marks,
     reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [],
   };
 }
 
-interface ReadCommit {
-  readonly commit: string;
-  readonly files: readonly ChangedFile[];
-  patches?: Promise<string[] | null>;
+interface ReadChange {
+  readonly files: readonly (ChangedFile & { readonly isReproduction: boolean })[];
+  readonly shifted?: readonly string[];
+  /** `at` is a position in `files`. */
+  readonly readPatch: (at: number, isWhole: boolean) => Promise<FilePatch>;
+}
+
+async function readChange(repository: string, run: string, parts: ReturnType<typeof changeParts>): Promise<ReadChange> {
+  if (isComposite(parts)) {
+    const read = async (wholePath?: string): Promise<TaskChange> =>
+      unwrap(await readTaskChange(repository, run, parts, wholePath));
+    const change = await read();
+    return {
+      ...change,
+      readPatch: async (at, isWhole) => (isWhole ? await read(change.files[at]!.path) : change).files[at]!.diff,
+    };
+  }
+  const { commit, tests } = parts[0]!;
+  const files = unwrap(await changedFiles(repository, commit));
+  let patches: Promise<string[] | null> | undefined;
+  return {
+    files: files.map((file) => ({ ...file, isReproduction: tests.includes(file.path) })),
+    async readPatch(at, isWhole) {
+      const patch = isWhole ? undefined : (await (patches ??= allPatches(repository, commit, files).catch(() => null)))?.[at];
+      return patch === undefined ? filePatch(repository, commit, files[at]!, isWhole) : { patch };
+    },
+  };
 }
 
 function toTranscriptEvent({ task: _task, ...event }: TranscriptEvent) {

@@ -26,6 +26,8 @@ import { type Labelled, taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
 import type { HeldChange, RunRow } from './runs-schemas.ts';
+import { currentRound, groupRounds } from '../../../../features/run/task-rounds.ts';
+import { conflictText } from '../../../shared/change-notes.ts';
 
 export const RUN_PARAMS = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
 export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
@@ -33,7 +35,7 @@ export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 /** A summary of one run, with what the run list and the board show. */
 export interface RunDigest {
   /** The run's row in the list of runs. */
-  readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch'>;
+  readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch' | 'grouped'>;
   /** The commit that the run started from, and that of each landed task. */
   readonly commits?: { readonly base: string; readonly tasks: ReadonlyMap<string, string> };
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
@@ -44,6 +46,8 @@ export interface RunDigest {
     Labelled & {
       /** Whether the task only merges other commits into the run's branch. */
       readonly isMerge: boolean;
+      /** Whether it is the round whose state is that of the whole task. */
+      readonly isCurrent: boolean;
       /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
       readonly follows: string | undefined;
       /**
@@ -147,6 +151,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     ...estimateFlag([cost]),
   };
   const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
+  const current = new Set([...groupRounds(tasks).values()].map(currentRound));
   const rows = tasks.map((task) => {
     const { spec, state, attempts, follows, messages, needsReview = [] } = task;
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
@@ -165,6 +170,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       note,
       agent,
       follows,
+      isCurrent: current.has(task),
       isMerge: task.merge !== undefined,
       ...taskLabel(task),
       at: endedAt ?? startedAt,
@@ -185,6 +191,8 @@ function cardNote(task: work.TaskRecord, planned: number | undefined): string {
   const { state, attempts, verdicts, verifiedBy = [], newTests, evidence } = task;
   if (state === 'landed') return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
   const last = attempts.at(-1);
+  const resolved = attempts.find(({ fence }) => fence === last?.resolves);
+  if (resolved !== undefined && last?.outcome === 'running') return `resolving a ${conflictText(resolved)}`;
   const candidate = last?.outcome === 'running' && last.isCandidate === true ? attemptRole(last, attempts, planned) : '';
   return [candidate, evidenceStepText(task)].filter((text) => text !== '').join(': ');
 }

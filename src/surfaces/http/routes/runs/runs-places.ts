@@ -9,7 +9,9 @@ import type { Place, RunRow } from './runs-schemas.ts';
 export interface RunPlaces extends Delivered {
   /** Null for a task that has not landed, and if git could not be read. */
   placeOf(task: string): Static<typeof Place> | null;
-  readonly counts: Pick<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch'>;
+  /** The id of the last round of this original task that has a commit of its own work. */
+  lastCommitted(task: string): string;
+  readonly counts: Pick<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch' | 'grouped'>;
 }
 
 /** `run` is the number of a run that exists, or its digest. */
@@ -21,13 +23,22 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
   const landed = tasks.filter(({ state, isMerge }) => state === 'landed' && !isMerge);
   const latest = new Map(landed.map(({ id, follows }) => [follows ?? id, id]));
   const followedUp = new Set(landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)));
+  const current = tasks.filter(({ isCurrent }) => isCurrent);
+  const kinds = [...latest.values()].map((id) => places.get(id)?.kind);
   return {
     ...delivered,
+    lastCommitted: (task) => latest.get(task) ?? task,
     placeOf(task) {
       const place = places.get(task);
       return place === undefined ? null : { ...place, isChanged: place.isChanged || followedUp.has(task) };
     },
     counts: {
+      grouped: {
+        tasks: current.length,
+        landed: current.filter(({ state }) => state === 'landed').length,
+        onRunBranch: kinds.filter((kind) => kind === 'run-branch').length,
+        onUserBranch: kinds.filter((kind) => kind === 'user-branch').length,
+      },
       landedOn: landing && { branch: landing.branch, tasks: landing.tasks.size },
       onlyOnRunBranch: [...places.values()].filter(({ kind }) => kind === 'run-branch').length,
     },

@@ -34,6 +34,11 @@ const OnlyOnRunBranch = Type.Integer({
   description:
     "The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out",
 });
+export const GROUPED = { grouped: Type.Optional(Type.Boolean({ description: 'Treats a task and its follow-ups as one task' })) };
+const Grouped = Type.Object(
+  { tasks: Count, landed: Count, onRunBranch: Count, onUserBranch: Count },
+  { title: 'GroupedCounts', description: 'The numbers of tasks, with a task and its follow-ups counted once' },
+);
 export const Place = Type.Object(
   {
     kind: Type.Enum(['run-branch', 'user-branch', 'reverted', 'missing'], {
@@ -100,6 +105,7 @@ export const RunRow = Type.Object(
     held: Count,
     landedOn: Landing,
     onlyOnRunBranch: OnlyOnRunBranch,
+    grouped: Grouped,
     cost: Cost,
     isEstimate: IsEstimate,
   },
@@ -130,6 +136,7 @@ export const Run = Type.Object(
     tokens: Type.Object({ used: Count, limit: orNull(Count) }),
     landedOn: Landing,
     onlyOnRunBranch: OnlyOnRunBranch,
+    grouped: Grouped,
     columns: ColumnCounts,
     pullRequests: Type.Array(Text, { description: 'The URLs of those that `skein pr` has opened' }),
     baseline: Verdicts,
@@ -167,6 +174,8 @@ export const TaskRow = Type.Object(
   { title: 'TaskRow' },
 );
 
+const Message = Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text });
+
 /**
  * A task with its conversation and attempts. `files` are the paths that it may change, and `next` says what the user can do about
  * it. In an attempt, `change` is the commit, and `violations` are the reasons why it was rejected.
@@ -203,17 +212,21 @@ export const Task = Type.Object(
     pullRequest: orNull(Text),
     addedBy: orNull(Text),
     cancelledBy: orNull(Text),
-    messages: Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text }), {
+    messages: Type.Array(Message, {
       description: 'The questions of its agent and the replies of people, oldest first',
     }),
+    conversation: Type.Array(Message, { description: "`messages`, with the agent's last words in each round" }),
+    rounds: Type.Array(Text, { description: 'The ids of the original task and its follow-ups, oldest first' }),
     next: Text,
     attempts: Type.Array(
       Type.Object(
         {
           attempt: Count,
+          task: Type.String({ description: 'The id of its round' }),
+          conflict: Type.String({ description: 'Its conflict, with the files and the other tasks, or empty' }),
           agent: Text,
           outcome: Text,
-          role: Type.String({ description: '`reproduction`, `candidate 2 of 3` or empty' }),
+          role: Type.String({ description: '`reproduction`, `resolution`, `candidate 2 of 3` or empty' }),
           label: LABELLED.label,
           evidence: Type.Array(Text, { description: 'The measurements of its change, if it was assessed' }),
           startedAt: Text,
@@ -266,7 +279,7 @@ export const WaitingTask = Type.Object(
   {
     run: Text,
     task: Text,
-    latest: Type.String({ description: 'The task itself, or the follow-up that the other fields describe' }),
+    latest: Type.String({ description: 'The task itself, or its latest follow-up' }),
     title: Text,
     agent: Text,
     detail: Type.String({ description: 'Why it has failed' }),

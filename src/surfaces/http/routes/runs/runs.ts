@@ -5,47 +5,27 @@
  * where a run's changes went: into pull requests, or onto the user's checked-out branch.
  */
 import { runCredit } from '../../../../features/run/history/reputation/credit.ts';
-import { taskDetailText } from '../../../../core/structures/plain-names.ts';
-import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
-import { progressOf, runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
-import type { Static } from 'typebox';
+import { runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
+import type { Static, TObject } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
-import { requirementsTestedText } from '../../../../core/protocol/runs/completion.ts';
-import { dismissedTasks, originalId } from '../../../../features/run/delivery/dismissals.ts';
-import { listedRequirements } from '../../../../features/run/verdict/evidence-display.ts';
-import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
+import { originalId } from '../../../../features/run/delivery/dismissals.ts';
 import type { RunView } from '../../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../../operations/repo/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
 import type { RunSummary } from '../../../shared/schema.ts';
-import { formatHalt, summarise, taskDocument, verdictDocument } from '../../../shared/summary.ts';
-import { attemptRole } from '../../../shared/attempt-text.ts';
-import { attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
-import { attemptMarks } from '../../../shared/diff-marks.ts';
-import { changeNotes } from '../../../shared/change-notes.ts';
+import { formatHalt, summarise } from '../../../shared/summary.ts';
 import { activeUsageLimits, usageLimitText } from '../../../shared/usage-limits.ts';
-import {
-  continueCommands,
-  isHeldForReproduction,
-  landedStatusText,
-  type Task as TaskSummary,
-  taskEvidenceLines,
-  concernsUser,
-} from '../../../shared/summary-text.ts';
+import { continueCommands, concernsUser } from '../../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';
 import { BOARD_ROUTES, countColumns, displayedState, taskColumns } from './board.ts';
 import { FLEET_TASK_ROUTES } from '../fleets/fleet-tasks.ts';
-import { findOwningFleetTask } from '../fleets/fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
-import { describeCandidates } from './runs-candidates.ts';
 import {
   heldChange,
   taskList,
   findRun,
-  findTask,
   isInterrupted,
   RUN_PARAMS,
   TASK_PARAMS,
@@ -55,11 +35,14 @@ import {
 import { FINISH_ROUTES } from './runs-finish.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
 import { RUN_START_ROUTES } from './runs-start.ts';
-import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
+import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text, GROUPED } from './runs-schemas.ts';
+import { wholeTasks } from '../../../../features/run/task-rounds.ts';
+import { describeTask, taskRow } from './runs-task.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
 const TITLES_MAX = 240;
 const FILTER = {
+  ...GROUPED,
   state: Type.Optional(Text),
   search: Type.Optional(Type.String({ description: 'Part of an id or title' })),
   around: Type.Optional(Type.String({ description: 'Only this task, those that it needs and those that need it' })),
@@ -122,7 +105,7 @@ export const RUN_ROUTES: readonly Route[] = [
         halts: halts.ok ? halts.value : [],
       });
       const columnOf = await taskColumns(context, params.run);
-      const columns = found.view.tasks.map((task) =>
+      const columns = wholeTasks(found.view.tasks).map((task) =>
         columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
       );
       return { ...toRunResponse(found, summary, await readPlaces(context, params.run)), columns: countColumns(columns) };
@@ -142,7 +125,7 @@ export const RUN_ROUTES: readonly Route[] = [
       const matching = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const { items, next } = paginate(matching, query, ({ order }) => [order]);
       const places = await readPlaces(context, params.run);
-      return { items: items.map((task) => taskRow(task, places)), next, total: matching.length };
+      return { items: items.map((task) => taskRow(task, places, query.grouped)), next, total: matching.length };
     },
   }),
   route({
@@ -183,79 +166,10 @@ export const RUN_ROUTES: readonly Route[] = [
     summary: 'Get a task with its attempts and their verdicts',
     role: 'viewer',
     params: Type.Object(TASK_PARAMS),
+    query: Type.Object(GROUPED),
     response: Task,
     live: 500,
-    async handle({ context, params }) {
-      const { task, live, view, fleet } = await findTask(context, params);
-      const summary = taskDocument(params.run, task);
-      // Find the newest follow-up of this task's conversation. Every follow-up has the id of the conversation's first task in
-      // `follows`. Follow-ups that only merge a commit are skipped.
-      const latest =
-        view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
-      const places = await readPlaces(context, params.run);
-      const last = task.attempts.at(-1);
-      const unmarked = last === undefined ? [] : attemptMarks(view.tasks, task, last).unmarked;
-      return {
-        ...taskRow(task, places),
-        live,
-        isDismissed: (await dismissedTasks(fleet.repository, view)).has(params.task),
-        hasReviewer: view.run.spec.reviewer !== undefined,
-        text: task.spec.text,
-        files: task.spec.claims,
-        needsReview: task.needsReview ?? [],
-        standing: task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
-        evidence: taskEvidenceLines(summary, 'full'),
-        reproduction: await readReproduction(fleet.repository, params.run, task, summary),
-        notes: [
-          ...changeNotes(summary),
-          ...unmarked.map((path) => `the diff of ${path} has no marks, because another task changed it meanwhile`),
-        ],
-        requirements: listedRequirements(summary.evidence?.reproduction?.requirements ?? []).map(
-          ({ text, status, tests, why = '' }) => ({ text, status, tests, why }),
-        ),
-        candidates: describeCandidates(task),
-        fleetTask: await findOwningFleetTask(context, params.run),
-        followUp: latest === task ? null : latest.spec.id,
-        pullRequest: places.pullRequestOf(params.task, task.follows),
-        addedBy: task.addedBy ?? null,
-        cancelledBy: task.cancelledBy ?? null,
-        messages: summary.messages ?? [],
-        next: summary.next ?? '',
-        attempts: summary.attempts.map(
-          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
-            // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
-            // `said` is the agent's last message, and `fence` is the attempt's number.
-            const record = task.attempts.find((each) => each.fence === fence)!;
-            const progress = progressOf(task, fence);
-            const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
-            const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
-            const checkResults = {
-              violations,
-              failure,
-              verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument),
-            };
-            const displayedOutcome = outcome === 'running' && !live ? 'interrupted' : outcome;
-            return {
-              attempt: fence,
-              agent,
-              outcome: displayedOutcome,
-              role: attemptRole(record, task.attempts, view.run.spec.evidence?.candidates),
-              label: attemptLabel(task, record),
-              evidence: attemptEvidenceLines(task, record),
-              startedAt,
-              durationMs,
-              cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
-              ...estimateFlag([rest]),
-              change,
-              filesTotal: outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
-              said,
-              decisions: decisionLines(rest.decisionRecord),
-              ...checkResults,
-            };
-          },
-        ),
-      };
-    },
+    handle: ({ context, params, query }) => describeTask(context, params, query.grouped === true),
   }),
   ...BOARD_ROUTES,
   ...FLEET_TASK_ROUTES,
@@ -265,44 +179,16 @@ export const RUN_ROUTES: readonly Route[] = [
   ...RUN_START_ROUTES,
 ];
 
-async function readReproduction(
-  repository: string,
-  run: string,
-  task: work.TaskRecord,
-  summary: TaskSummary,
-): Promise<Static<typeof Task>['reproduction']> {
-  const found = await reproductionPatch(repository, run, task);
-  if (found === null) return null;
-  return {
-    author: task.reproduction?.author ?? '',
-    ...('patch' in found ? { tests: found.patch, omitted: null } : { tests: '', omitted: found.omitted }),
-    failure:
-      isHeldForReproduction(summary) && task.evidence?.reproduction?.status === 'fails' ? task.evidence.reproduction.detail : '',
-  };
-}
-
 function filterTasks(
-  tasks: readonly work.TaskRecord[],
-  { state, search = '', around }: Partial<Record<keyof typeof FILTER, string>>,
+  records: readonly work.TaskRecord[],
+  { state, search = '', around, grouped }: Static<TObject<typeof FILTER>>,
 ): work.TaskRecord[] {
+  const tasks = grouped === true ? wholeTasks(records) : records;
   const neighbours = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
   return tasks
     .filter((task) => state === undefined || displayedTaskState(task) === state)
     .filter(({ spec }) => around === undefined || neighbours.has(spec.id) || spec.needs.includes(around))
     .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
-}
-
-function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRow> {
-  const { id, title, needs } = task.spec;
-  const row = {
-    id,
-    title,
-    state: displayedTaskState(task),
-    detail: taskDetailText(task.detail),
-    needs,
-    attempts: task.attempts.length,
-  };
-  return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 
 function toRunResponse(

@@ -14,7 +14,7 @@ export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; re
     isReady && <Land run={run} task={task} isReady={false} />,
     withShortcut(
       'a',
-      <a class="button primary" href={taskHref({ run, task: item.latest })}>
+      <a class="button primary" href={taskHref({ run, task })}>
         {isReady ? 'Review and land' : 'Open the task'}
       </a>,
     ),

@@ -45,6 +45,8 @@ interface DiffProps {
   readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
   /** Set if `diffOf` supports `whole`. */
   readonly hasWholeFiles?: true;
+  /** The number of rounds whose changes the diff combines. Default: 1. */
+  readonly rounds?: number;
   /** Renders the action buttons for the change that is on screen. */
   readonly actions: (shown: Schema<'ChangedFiles'>) => Content;
 }
@@ -63,16 +65,18 @@ interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
   readonly isReadOnly?: true;
 }
 
-export function Diff({ task, files: source, actions, ...rest }: DiffProps): View {
+export function Diff({ task, files: source, actions, rounds = 1, ...rest }: DiffProps): View {
   const files = usePaged(source, { param: 'files', limit: FILES_PER_PAGE });
   const draft = useDraft(task);
   const [isSplit, setSplit] = useSplit();
   const show = (shown: Schema<'ChangedFiles'>): View => {
-    const { items, change, commit = change, total } = shown;
+    const { items, commit = shown.change, total } = shown;
+    // The diff of several rounds has other line numbers than that of the last, so a comment belongs to one of them.
+    const change = rounds === 1 ? shown.change : `${shown.change}+`;
     let lines = 0;
     const section = (file: File, i: number): View => {
       const isEager = lines < EAGER_LINES;
-      lines += file.added + file.removed + CONTEXT_LINES;
+      if (!file.isFolded) lines += file.added + file.removed + CONTEXT_LINES;
       return (
         <FileDiff
           key={`${change} ${file.path}`}
@@ -91,7 +95,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
                 {items.length < total && `${formatInteger(items.length)} of `}
                 {plural(total, 'file')}
               </b>{' '}
-              in <code>{commit.slice(0, 12)}</code>
+              in {rounds === 1 ? <code>{commit.slice(0, 12)}</code> : `${rounds} rounds`}
             </span>
             <LineCounts {...shown} />
             <div class="diff-layout" role="group" aria-label="Layout">
@@ -224,25 +228,30 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   const { file, hasWholeFiles } = props;
   const { from, status, modes, binary, heldFor } = file;
   const [showsWholeFile, setShowsWholeFile] = useState(false);
+  const [isOpen, setOpen] = useState(!file.isFolded);
   // These are git's file modes. `000000` is the missing side of an added or deleted file.
   const hasNewMode = modes[0] !== modes[1] && !modes.includes('000000');
   const mode = hasNewMode
     ? `mode ${modes.join(' → ')}`
     : { 100755: 'executable', 120000: 'symbolic link', 160000: 'submodule' }[modes[1]!];
   return (
-    <details id={id} class="diff-file" open>
+    <details id={id} class="diff-file" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <b class="mono">
           <Exact text={file.path} />
         </b>{' '}
         <span class="dim">
-          <Exact text={[from === null ? status : `renamed from ${from}`, mode].filter(Boolean).join(' · ')} />
+          <Exact
+            text={[from === null ? status : `renamed from ${from}`, mode, file.isFolded && 'lock file']
+              .filter(Boolean)
+              .join(' · ')}
+          />
         </span>{' '}
         <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
         {file.isReproduction && <Badge>reproduction</Badge>}{' '}
         {file.hasUncheckedLines && <Badge tone="busy">unchecked lines</Badge>}
       </summary>
-      <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
+      {isOpen && <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />}
       {hasWholeFiles && !IS_REPORT && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
         <button type="button" class="diff-expand" onClick={() => setShowsWholeFile(!showsWholeFile)}>
           {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}

@@ -34,10 +34,7 @@ import './review.css';
 /** How often `SentNotice` polls for the result of a message. */
 const RESULT_POLL_MS = 2000;
 
-/**
- * Called after a reply was sent. `task` is the task in which the agent continues, which may be a new follow-up task. For the task
- * of a fleet, `message` is the id of the fleet message that carries the reply.
- */
+/** Called after a reply was sent. For the task of a fleet, `message` is the id of the fleet message that carries the reply. */
 export type OnSent = (task: TaskName, message?: string) => void;
 
 /** Navigates to the page on which the agent's next change will appear. */
@@ -155,17 +152,16 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
   const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
   if (body.text === undefined && comments.length === 0) throw new Error('Write a message or a comment first.');
-  const [next, message]: Parameters<OnSent> =
-    'run' in task
-      ? [{ ...task, task: (await post('/runs/{run}/tasks/{task}/reply', task, body)).task.id }]
-      : [task, (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id];
+  let message: string | undefined;
+  if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, body);
+  else message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id;
   draft.clear(sent);
   toast(
     <>
-      Sent to <a href={taskHref(next, { sent: message })}>{escapeInvisible(next.task)}</a>
+      Sent to <a href={taskHref(task, { sent: message })}>{escapeInvisible(task.task)}</a>
     </>,
   );
-  onSent(next, message);
+  onSent(task, message);
 }
 
 function commentPlace({ path: file, side, line }: Draft['value']['comments'][number]): string {

@@ -41,7 +41,7 @@ const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
  */
 export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
   const { column: selectedColumn, q: search } = useQuery();
-  const board = usePaged(endpoint('/board', { run, column: selectedColumn, search }), {
+  const board = usePaged(endpoint('/board', { grouped: true, run, column: selectedColumn, search }), {
     pace: 'live',
     limit: selectedColumn === undefined ? CARDS_PER_COLUMN : undefined,
   });

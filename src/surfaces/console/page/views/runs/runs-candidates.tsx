@@ -45,7 +45,7 @@ export function Candidates({ run, task }: Props): View {
 function Candidate(props: Props & { readonly rank: number | null; readonly shown: Schema<'TaskAttempt'> }): View {
   const { run, task, rank, shown } = props;
   const { attempt, agent, cost, isEstimate, durationMs, change, verdicts, violations, evidence } = shown;
-  const params = { run, task: task.id, attempt };
+  const params = { run, task: shown.task, attempt };
   const facts = {
     Rank: rank ?? 'none',
     Agent: escapeInvisible(agent),

@@ -38,17 +38,17 @@ export function placeText({ kind, branch }: Place): string {
 export function placeBadges({
   run,
   landedOn,
-  onlyOnRunBranch,
-}: Pick<Schema<'Run'>, 'run' | 'landedOn' | 'onlyOnRunBranch'>): Content {
+  grouped: { onRunBranch, onUserBranch },
+}: Pick<Schema<'Run'>, 'run' | 'landedOn' | 'grouped'>): Content {
   return [
-    onlyOnRunBranch > 0 && (
+    onRunBranch > 0 && (
       <Badge>
-        {formatInteger(onlyOnRunBranch)} ready on skein/{run}
+        {formatInteger(onRunBranch)} ready on skein/{run}
       </Badge>
     ),
-    landedOn !== null && (
+    landedOn !== null && onUserBranch > 0 && (
       <Badge tone="ok">
-        {formatInteger(landedOn.tasks)} landed on {escapeInvisible(landedOn.branch)}
+        {formatInteger(onUserBranch)} landed on {escapeInvisible(landedOn.branch)}
       </Badge>
     ),
   ];

@@ -142,7 +142,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
 }
 
 /** The key figures at the top of the page. `columns` has the number of tasks in each column of the board. */
-function runStats({ run, tasks, columns, cost, tokens }: Run): Stat[] {
+function runStats({ run, grouped: { tasks }, columns, cost, tokens }: Run): Stat[] {
   const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
     label,
     value: formatInteger(columns[column]),
@@ -169,7 +169,7 @@ function runStats({ run, tasks, columns, cost, tokens }: Run): Stat[] {
 }
 
 function TaskGraph({ run, filter }: TasksProps): View {
-  const graph = useLive(endpoint('/runs/{run}/graph', { run, ...filter }));
+  const graph = useLive(endpoint('/runs/{run}/graph', { run, grouped: true, ...filter }));
   const draw = ({ items }: Schema<'GetTaskGraphResponse'>): View => {
     const nodes = items.map(({ id, title, state }) => ({
       id,
@@ -202,7 +202,7 @@ function TaskGraph({ run, filter }: TasksProps): View {
 }
 
 function TaskList({ run, filter }: TasksProps): View {
-  const tasks = usePaged(endpoint('/runs/{run}/tasks', { run, ...filter }), { pace: 'live' });
+  const tasks = usePaged(endpoint('/runs/{run}/tasks', { run, grouped: true, ...filter }), { pace: 'live' });
   const needs = (row: Row): string =>
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns: Column<Row>[] = [

@@ -1,6 +1,6 @@
 /**
- * The page of one task of a run: its state and the reason for it, and each attempt with its checks, diff and transcript. An
- * attempt's `said` is the agent's last message.
+ * The page of one task of a run, with all its rounds: its state and the reason for it, and each attempt with its checks, diff and
+ * transcript. `task.id` is the id of the current round, and an attempt's `said` is the agent's last message.
  */
 import { ruleName } from '../../../../../core/structures/plain-names.ts';
 import {
@@ -48,6 +48,7 @@ import {
   ReviewReasons,
   taskHref,
   taskLink,
+  type TaskName,
   stateTone,
 } from './runs-labels.tsx';
 import { DismissTask, OpenPullRequest, PickAttempt } from './runs-finish.tsx';
@@ -72,9 +73,10 @@ const COLUMNS: readonly Column<Attempt>[] = [
   {
     title: 'Agent',
     kind: 'wide',
-    cell: ({ agent, role }: Attempt) => (
+    cell: ({ agent, role, conflict }: Attempt) => (
       <>
         {agent} {role !== '' && <span class="dim nowrap">{role}</span>}
+        {conflict !== '' && <div class="dim">{escapeInvisible(conflict)}</div>}
       </>
     ),
   },
@@ -88,7 +90,7 @@ const COLUMNS: readonly Column<Attempt>[] = [
 ];
 
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
-  const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id }));
+  const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id, grouped: true }));
   const { data } = found;
   const isComparing = query['view'] === 'candidates';
   const trail = [
@@ -100,7 +102,8 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     const { attempts, reproduction } = task;
     if (isComparing) return <Candidates run={run} task={task} />;
     const isDisputed = task.state === 'held' && task.needsReview.some(({ kind }) => kind === 'reproduction');
-    const selected = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
+    const current = attempts.findLast((attempt) => attempt.task === task.id) ?? attempts.at(-1);
+    const selected = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? current;
     const change =
       selected === undefined ? (
         <Empty title="No agent has worked on this task" />
@@ -112,14 +115,13 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
         <EvidenceSummary {...task} lines={task.evidence} />
         <Workspace change={change}>
           <Conversation
-            // If a fleet started this run, send replies to the fleet's task, so that the fleet's budget applies.
-            task={task.fleetTask ?? { run, task: id }}
+            task={replyTarget(run, task)}
             instructions={task.text || task.title}
-            messages={withLastWords(task)}
+            messages={task.conversation}
             isAsked={task.state === 'needs-input'}
             mayReply={task.cancelledBy === null}
           >
-            <TaskStatusNotice run={run} task={task} />
+            <TaskStatusNotice task={task} />
             <StoppedRun run={run} task={task} />
           </Conversation>
         </Workspace>
@@ -133,7 +135,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
               href={({ attempt }: Attempt) => linkHere({ attempt })}
               isCurrent={(one: Attempt) => one === selected}
             />
-            {renderVerdict(selected, selected.outcome !== task.state)}
+            {renderVerdict(selected, selected.outcome !== task.state || selected.task !== task.id)}
           </div>
         )}
         <Facts of={taskFacts(run, task)} />
@@ -162,42 +164,39 @@ function taskBadge(task: Task): View {
 /** A fleet delivers the work of its own tasks. */
 function TaskActions({ run, task }: { readonly run: string; readonly task: Task }): View {
   const { id, state, live, place, cancelledBy, fleetTask, isDismissed, pullRequest } = task;
+  const original = task.rounds[0]!;
   const isReady = place?.kind === 'run-branch' && fleetTask === null;
-  const isWaiting = isReady || (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
+  const isWaiting =
+    (isReady && state === 'landed') || (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
   return (
     <>
       {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && <CancelTask run={run} task={id} />}
-      {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={id} />}
+      {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={original} />}
       <RetryTask run={run} task={task} />
-      {isReady && <OpenPullRequest run={run} task={id} isUpdate={pullRequest !== null} />}
-      {isReady && <Land run={run} task={id} isReady={pullRequest === null && !isDismissed} />}
+      {isReady && <OpenPullRequest run={run} task={original} isUpdate={pullRequest !== null} />}
+      {isReady && <Land run={run} task={original} isReady={state === 'landed' && pullRequest === null && !isDismissed} />}
     </>
   );
 }
 
-/** The task's messages, followed by what its agent said last, unless that was a question. */
-function withLastWords({ messages, attempts }: Task): Parameters<typeof Conversation>[0]['messages'] {
-  const { agent = '', said = '', outcome } = attempts.at(-1) ?? {};
-  return outcome === 'asked' || outcome === 'continued' ? messages : [...messages, { by: agent, text: said }];
+/** If a fleet started this run, replies go to the fleet's task, so that the fleet's budget applies. */
+function replyTarget(run: string, { fleetTask, rounds }: Task): TaskName {
+  return fleetTask ?? { run, task: rounds[0]! };
 }
 
 /** Explains the task's state. */
-function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: Task }): View | null {
-  const { state, detail, needsReview, place, notes, followUp, pullRequest } = task;
+function TaskStatusNotice({ task }: { readonly task: Task }): View | null {
+  const { state, detail, needsReview, place, notes, pullRequest } = task;
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
-      : [place && placeText(place), state !== 'needs-input' && escapeInvisible(detail), pullRequestLink(pullRequest)].filter(
-          Boolean,
-        );
+      : [
+          place && (state === 'landed' ? '' : 'Earlier rounds: ') + placeText(place),
+          state !== 'needs-input' && escapeInvisible(detail),
+          pullRequestLink(pullRequest),
+        ].filter(Boolean);
   lines.push(...notes.map((note) => escapeInvisible(note)));
   if (state === 'open' && !IS_REPORT) lines.push('You can retry the task, with a hint for its agent.');
-  if (followUp !== null)
-    lines.push(
-      <>
-        The work continues in <a href={taskLink(run, followUp)}>{followUp}</a>, which lands with it.
-      </>,
-    );
   if (lines.length === 0) return null;
   return (
     <Notice tone={stateTone(state)}>
@@ -210,7 +209,7 @@ function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: 
   );
 }
 
-function taskFacts(run: string, { id, needs, files, addedBy, cancelledBy, fleetTask }: Task): Record<string, Content> {
+function taskFacts(run: string, { rounds: [id], needs, files, addedBy, cancelledBy, fleetTask }: Task): Record<string, Content> {
   return {
     Id: (
       <>
@@ -280,47 +279,65 @@ function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
 /** The tabs with the diff and the transcripts of one attempt. `change` is the attempt's commit, or null if it has none. */
 function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
   const { change, outcome, violations } = attempt;
+  const round = task.rounds.indexOf(attempt.task) + 1;
+  const { tab: requestedTab, diff: scope } = useQuery();
+  const cumulative = round > 1 && scope !== 'round';
   // The default tab is chosen once, at the first render, so that it does not switch when the diff arrives.
-  const [initialTab] = useState(change === null && outcome !== 'reproduced' ? 'transcript' : 'diff');
+  const [initialTab] = useState(change === null && outcome !== 'reproduced' && round === 1 ? 'transcript' : 'diff');
   const tabs = [
     { id: 'diff', label: 'Diff' },
     { id: 'transcript', label: 'Transcript' },
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
-  const requestedTab = useQuery()['tab'];
   const tab = tabs.find(({ id }) => id === requestedTab)?.id ?? (outcome === 'held' ? 'diff' : initialTab);
-  const attemptParams = { run, task: task.id, attempt: attempt.attempt };
+  const attemptParams = { run, task: attempt.task, attempt: attempt.attempt };
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
-  const diff =
+  const uncommitted =
     outcome === 'reproduced' && task.reproduction !== null ? (
       <ReproductionTests reproduction={task.reproduction} />
     ) : change === null && outcome === 'running' ? (
-      <LiveDiff which={attemptParams} replyTo={task.fleetTask ?? { run, task: task.id }} />
-    ) : change === null ? (
+      <LiveDiff which={attemptParams} replyTo={replyTarget(run, task)} />
+    ) : change === null && (hasSecret || !cumulative) ? (
       <Empty title="No diff">
         {hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}
       </Empty>
-    ) : (
-      <Diff
-        // The commit and its marks change when the evidence arrives.
-        key={`${outcome} ${attempt.evidence.join()}`}
-        task={task.fleetTask ?? { run, task: task.id }}
-        hasWholeFiles
-        files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...attemptParams, heldFirst: outcome === 'held' })}
-        diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, ...query })}
-        actions={(shown) =>
-          outcome === 'held' ? (
-            <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
-          ) : (
-            <PickAttempt run={run} task={task} shown={attempt} />
-          )
-        }
-      />
-    );
+    ) : null;
+  const committed = (cumulative || uncommitted === null) && (
+    <Diff
+      // The commit and its marks change when the evidence arrives.
+      key={`${outcome} ${change} ${cumulative} ${attempt.evidence.join()}`}
+      task={replyTarget(run, task)}
+      rounds={cumulative ? round - Number(change === null) : 1}
+      hasWholeFiles
+      files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', {
+        ...attemptParams,
+        cumulative,
+        heldFirst: outcome === 'held',
+      })}
+      diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, cumulative, ...query })}
+      actions={(shown) =>
+        outcome === 'held' ? (
+          <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
+        ) : (
+          <PickAttempt run={run} task={task} shown={attempt} />
+        )
+      }
+    />
+  );
   return (
     <>
       <div class="workspace-tabs">
         <Tabs label="Attempt" tabs={tabs} current={tab} />
+        {round > 1 && tab === 'diff' && (
+          <div class="diff-layout" role="group" aria-label="Rounds">
+            <button type="button" aria-pressed={cumulative} onClick={() => navigate(linkHere({ diff: null }))}>
+              Whole change
+            </button>
+            <button type="button" aria-pressed={!cumulative} onClick={() => navigate(linkHere({ diff: 'round' }))}>
+              {round === task.rounds.length ? 'Last round' : `Round ${round}`}
+            </button>
+          </div>
+        )}
         {task.attempts.length > 1 && (
           <select aria-label="Shown attempt" onChange={(event) => navigate(linkHere({ attempt: event.currentTarget.value }))}>
             {task.attempts
@@ -334,7 +351,10 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
         )}
       </div>
       {tab === 'diff' ? (
-        diff
+        <>
+          {uncommitted}
+          {committed}
+        </>
       ) : (
         <Transcript key={tab} which={attemptParams} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
       )}

@@ -60,7 +60,7 @@ function RunsView({ query }: ViewProps): View {
 
 function RunList(): View {
   const runs = usePaged(endpoint('/runs'), { pace: 'live' });
-  const about = ({ phase, reason, title, tasks }: Row): View => (
+  const about = ({ phase, reason, title, grouped: { tasks } }: Row): View => (
     <>
       {escapeInvisible(phase === 'unreadable' ? reason : title)}
       {tasks > 1 && (
@@ -75,10 +75,10 @@ function RunList(): View {
     { title: 'Run', cell: ({ run }: Row) => `Run ${run}` },
     {
       title: 'State',
-      cell: ({ run, phase, held, landedOn, onlyOnRunBranch }: Row) => (
+      cell: ({ run, phase, held, landedOn, grouped }: Row) => (
         <div class="row">
           {badge(phase)}
-          {placeBadges({ run, landedOn, onlyOnRunBranch })}
+          {placeBadges({ run, landedOn, grouped })}
           {held > 0 && (
             <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
               <Badge tone="review">{plural(held, 'change')} to review</Badge>
@@ -91,7 +91,7 @@ function RunList(): View {
     {
       title: 'Finished',
       kind: 'number',
-      cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}`,
+      cell: ({ grouped: { landed, tasks } }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}`,
     },
     { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },

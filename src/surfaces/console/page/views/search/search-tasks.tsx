@@ -28,7 +28,7 @@ const COLUMNS: readonly Column<Card>[] = [
 ];
 
 export function TaskMatches({ text }: { readonly text: string }): View {
-  const board = useLive(endpoint('/board', { search: text, limit: TASKS_SHOWN }));
+  const board = useLive(endpoint('/board', { grouped: true, search: text, limit: TASKS_SHOWN }));
   const { items = [], counts = {}, unreadable } = board.data ?? {};
   const count = Object.values<number>(counts).reduce((sum, part) => sum + part, 0);
   const newest = items.toSorted((a, b) => b.since.localeCompare(a.since)).slice(0, TASKS_SHOWN);
