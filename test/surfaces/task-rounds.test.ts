@@ -24,8 +24,8 @@ function terminal(top, agent) {
 const changedLines = (diff) => diff.match(/^[+-](?![+-]).*/gm);
 
 describe('a task with replies', { timeout: 120_000 }, () => {
-  const AGENT = `if grep -q '^<<<<' NEWS.md; then
-  grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; echo resolved >> a.txt; exit
+  const AGENT = `if grep -q '^<<<<' a.txt; then
+  grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; echo resolved > a.txt; exit
 fi
 case "$SKEIN_TASK" in
 *'Add CI'*) echo 'test: {}' > .gitlab-ci.yml; seq -f locked-%g 30 > flake.lock;;
@@ -37,7 +37,7 @@ esac`;
   const get = async (path) => (await api.request('GET', path)).body;
 
   beforeAll(async () => {
-    user = terminal(repository('rounds', { 'NEWS.md': 'news\n' }), AGENT);
+    user = terminal(repository('rounds', { 'NEWS.md': 'news\n', 'a.txt': 'old\n' }), AGENT);
     await user.run('-m', 'Write notes (id: notes)', '-m', 'Add a notice (id: notice, needs: notes)', '--check=true');
     summary = await user.text('reply', 'note', '-m', 'Say more');
     api = await startApi({ cwd: user.top });
@@ -45,7 +45,7 @@ esac`;
   afterAll(() => api?.close());
 
   it('has one row, with the size of its whole change', async () => {
-    expect(summary).toMatch(/ready +2 of 2 tasks\n.*notes .* 2 files +\+3 -0/);
+    expect(summary).toMatch(/ready +2 of 2 tasks\n.*notes .* 2 files +\+3 -1/);
     expect(summary + (await user.text('status'))).not.toContain('notes.2');
     expect(await user.text('runs')).toContain('2 of 2 tasks done');
   });
@@ -66,7 +66,7 @@ esac`;
   });
 
   it('has one diff without the task that came between its rounds, and one of the last round', async () => {
-    expect(changedLines(await user.text('review', 'notes'))).toEqual(['+first', '+second', '+a']);
+    expect(changedLines(await user.text('review', 'notes'))).toEqual(['+first', '+second', '-old', '+a']);
     expect(changedLines(await user.text('review', 'notes.2'))).toEqual(['+second']);
   });
 
@@ -76,6 +76,7 @@ esac`;
 
   it("takes a merge's resolution, but not its incoming lines", async () => {
     appendFileSync(join(user.top, 'NEWS.md'), 'incoming\n');
+    writeFileSync(join(user.top, 'a.txt'), 'theirs\n');
     writeFileSync(join(user.top, 'incoming.txt'), 'incoming\n');
     git(user.top, 'add', '-A');
     git(user.top, 'commit', '-q', '-m', 'Work meanwhile');
@@ -83,7 +84,7 @@ esac`;
       await (await fleetOf(user.top)).merge('1', 'HEAD', { task: 'notes' })
     ).value.resumed.ended;
     const [whole] = (await user.json('review', 'notes')).cumulative;
-    expect(changedLines(whole.diff)).toEqual(['+first', '+second', '+a', '+resolved']);
+    expect(changedLines(whole.diff)).toEqual(['+first', '+second', '-theirs', '+resolved']);
     expect((await get('/board?grouped=true')).items.map(({ title }) => title).toSorted()).toEqual([
       'Add a notice',
       'Write notes',
@@ -93,7 +94,7 @@ esac`;
   it('shows its whole change while it is held, with the lock file folded', async () => {
     expect(await user.text('reply', 'notes', '-m', 'Add CI')).toContain('next: skein review 1 notes\n');
     const review = await user.text('review');
-    expect(changedLines(review)).toEqual(['+test: {}', '+first', '+second', '+a', '+resolved']);
+    expect(changedLines(review)).toEqual(['+test: {}', '+first', '+second', '-theirs', '+resolved']);
     expect(review).toContain('flake.lock  +30 -0  lock file, folded');
     expect((await get('/held-changes')).items).toMatchObject([{ filesTotal: 4 }]);
   });
@@ -103,6 +104,18 @@ esac`;
     await user.text('land', 'note', 'noti');
     expect(readFileSync(join(user.top, '.gitlab-ci.yml'), 'utf8')).toBe('test: {}\n');
   });
+});
+
+it('a conflict is named, and a resolution for another branch replaces the diff', { timeout: 120_000 }, async () => {
+  const agent = `if grep -q '^<<<<' value; then grep -v '^[<=>|]\\|old' value | sort -u | xargs > kept; mv kept value; else echo "$SKEIN_TASK" > value; fi`;
+  const user = terminal(repository('conflict', { value: 'old\n' }), agent);
+  const summary = await user.run('-m', 'left (id: left)', '-m', 'right (id: right)', '--check=true');
+  const [, first] = /conflict with (\w+) in value; resolved by/.exec(summary) ?? expect.unreachable(summary);
+  writeFileSync(join(user.top, 'value'), 'a\n');
+  git(user.top, 'commit', '-qam', 'Work meanwhile');
+  await user.text('land', '1', first.slice(0, 2));
+  expect(changedLines(await user.text('review', first))).toEqual(['-a', `+a ${first}`]);
+  expect(await user.text('runs', 'show')).toMatch(/landed +1 of 2 tasks/);
 });
 
 describe('a task that adds a dependency', { timeout: 120_000 }, () => {

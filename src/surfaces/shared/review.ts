@@ -15,7 +15,7 @@ import type { Runs, WaitingTask } from '../../operations/repo/index.ts';
 import { listTasks } from '../../operations/repo/open.ts';
 import type { TaskSearch } from '../../operations/run-names.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
-import { attemptMarks, withoutShifted } from './diff-marks.ts';
+import { attemptMarks, shownCommit, withoutShifted } from './diff-marks.ts';
 import { heldRecords, namedRecords, namedTasks } from './held-tasks.ts';
 import { iso, taskDocument } from './summary.ts';
 import { isHeldForReproduction } from './summary-text.ts';
@@ -121,7 +121,10 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
     ...(evidence === undefined ? {} : { evidence }),
     ...(reproduction === null ? {} : { reproduction }),
   };
-  const marks = attempt === undefined ? { marks: [], unmarked: [] } : attemptMarks(view.tasks, record, attempt);
+  const marks =
+    attempt === undefined || commit !== shownCommit(record, attempt)
+      ? { marks: [], unmarked: [] }
+      : attemptMarks(view.tasks, record, attempt);
   return {
     task,
     document,

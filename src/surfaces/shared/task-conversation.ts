@@ -9,7 +9,7 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
   const { messages = [] } = rounds.at(-1)!;
   const lastWords = rounds.flatMap(({ attempts }) =>
     attempts
-      .filter((attempt) => attempt.outcome === 'continued' || attempt === attempts.at(-1))
+      .filter((attempt) => attempt.outcome === 'continued' || attempt.outcome === 'conflict' || attempt === attempts.at(-1))
       .filter(({ fence }) => !messages.some((message) => message.from === 'agent' && message.fence === fence))
       .map(({ agent, said = '', fence, startedAt, durationMs }) => ({
         from: 'agent' as const,

@@ -24,22 +24,35 @@ export type ChangePart = RoundChange & { readonly tests: readonly string[] };
 
 /** The commits that make up the change of `rounds`. Of the last round, it takes `attempt`, or else the latest change. */
 export function changeParts(rounds: readonly work.TaskRecord[], attempt?: work.AttemptRecord): ChangePart[] {
-  return rounds.flatMap((round): ChangePart[] => {
-    const named = round === rounds.at(-1) ? attempt : undefined;
-    if (named === undefined && round.cancelledBy !== undefined && round !== rounds[0]) return [];
-    const { attempts, state, merge } = round;
-    const shown =
-      named ?? attempts.findLast(({ outcome }) => outcome === state) ?? attempts.findLast(({ change }) => change !== null);
-    if (shown?.change == null) return [];
-    if (merge !== undefined && round !== rounds[0]) {
-      if (merge.prepared === undefined || merge.prepared.conflictsTotal + shown.filesTotal === 0) return [];
-      const { onto, conflicts } = merge.prepared;
-      return [{ commit: shown.change, merge: { onto, incoming: merge.commit, conflicts }, tests: [] }];
-    }
-    if (shown.outcome !== state) return [{ commit: shown.change, tests: [] }];
-    const pending = pendingReproduction(round);
-    return [{ commit: taskContent(round)!.commit, tests: [...reproductionPaths(round)], ...(pending && { pending }) }];
-  });
+  const parts = new Map<string, ChangePart>();
+  const lastOnBranch = rounds.findLastIndex(({ merge }) => merge?.pick === undefined);
+  for (const [at, round] of rounds.entries()) {
+    const named = at === rounds.length - 1 ? attempt : undefined;
+    const { cancelledBy, merge } = round;
+    // A pick is another version of an earlier commit, for another branch. Later rounds do not build on it.
+    const isVoid =
+      (at > 0 && cancelledBy !== undefined && named === undefined) || (merge?.pick !== undefined && at < lastOnBranch);
+    const part = isVoid ? null : roundPart(round, named, at > 0);
+    if (part === null) continue;
+    const key = merge?.pick ?? part.commit;
+    parts.set(key, { ...part, tests: [...(parts.get(key)?.tests ?? []), ...part.tests] });
+  }
+  return [...parts.values()];
+}
+
+function roundPart(round: work.TaskRecord, named: work.AttemptRecord | undefined, hasEarlier: boolean): ChangePart | null {
+  const { attempts, state, merge } = round;
+  const shown =
+    named ?? attempts.findLast(({ outcome }) => outcome === state) ?? attempts.findLast(({ change }) => change !== null);
+  if (shown?.change == null) return null;
+  if (merge !== undefined && merge.pick === undefined && hasEarlier) {
+    if (merge.prepared === undefined || merge.prepared.conflictsTotal + shown.filesTotal === 0) return null;
+    const { onto, conflicts } = merge.prepared;
+    return { commit: shown.change, merge: { onto, incoming: merge.commit, conflicts }, tests: [] };
+  }
+  if (shown.outcome !== state) return { commit: shown.change, tests: [] };
+  const pending = pendingReproduction(round);
+  return { commit: taskContent(round)!.commit, tests: [...reproductionPaths(round)], ...(pending && { pending }) };
 }
 
 /** Whether the change is more than one commit has. */

@@ -14,7 +14,7 @@ import { requestLiveDiff } from '../../../../features/run/workspace/live-diff.ts
 import { storedOutput } from '../../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { attemptMarks, withoutShifted } from '../../../shared/diff-marks.ts';
+import { attemptMarks, shownCommit, withoutShifted } from '../../../shared/diff-marks.ts';
 import { iso } from '../../../shared/summary.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
@@ -191,7 +191,8 @@ async function findChange(context: ApiContext, which: AttemptAddress, isCumulati
     ...read,
     change: attempt.change ?? commit,
     commit,
-    marks: withoutShifted(attemptMarks(view.tasks, task, attempt), read.shifted).marks,
+    marks:
+      commit === shownCommit(task, attempt) ? withoutShifted(attemptMarks(view.tasks, task, attempt), read.shifted).marks : [],
     reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [],
   };
 }
