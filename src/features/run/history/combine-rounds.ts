@@ -93,15 +93,13 @@ class OwnChange {
 
   /** Adds the tests as the landing queue will, and returns their paths. */
   async addTests(commit: string, tests: work.Reproduction, blobDirectory: string): Promise<string[]> {
-    const { readReproductionFiles } = await import('../verdict/reproduction/reproduction-files.ts');
-    const { storeMerged } = await import('../verdict/reproduction/land-reproduction.ts');
+    const { TreeEditor } = await import('../checks/io/index.ts');
+    const { addReproduction } = await import('../verdict/reproduction/reproduction-tree.ts');
     const activity = { ...io, blobs: fileBlobs(blobDirectory), signal: new AbortController().signal, idempotencyKey: commit };
-    const files = await readReproductionFiles(activity.blobs, tests);
-    for (const file of files) {
-      const sha = await storeMerged(activity, this.#options, file, tests.failsAt?.tree ?? `${commit}^`, commit);
-      await this.#add(file.path, { before: await this.#find(commit, file.path), after: { mode: file.mode, sha } });
-    }
-    return files.map(({ path }) => path);
+    const site = { io: activity, options: this.#options, trees: new TreeEditor(io, this.#options) };
+    const edits = await this.listChanges(commit, (await addReproduction(site, commit, tests)).tree);
+    for (const [path, edit] of edits) await this.#add(path, edit);
+    return [...edits.keys()];
   }
 
   async commit(): Promise<string> {

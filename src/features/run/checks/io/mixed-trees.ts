@@ -40,7 +40,7 @@ export class TreeEditor {
   readonly #git: GitOptions;
   readonly #texts = new Map<string, string | null>();
 
-  private constructor(io: GitIo, options: GitOptions) {
+  constructor(io: GitIo, options: GitOptions) {
     this.#io = io;
     this.#git = options;
   }
