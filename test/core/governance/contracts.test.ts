@@ -62,6 +62,7 @@ it('hosts and policies that know the released edition of a work contract accept 
     tipTree: _,
     standings: _standings,
     reply: _reply,
+    only: _only,
     by: _by,
     ...properties
   } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;

@@ -67,22 +67,22 @@ it("a merge judges only the task's work, starts its agent only when needed, and 
 
 it('markers are rejected, a dropped side is held, and a failed merge gives way to a newer one', TIMEOUT, async () => {
   const lines = 'a\nb\nc\nd\ne\nf\n';
-  const files = { 'notes.test.md': 'one\n', gone: 'doomed\n', 'logo.png': '\x89PNG\r\n\x1a\n\0a', old: lines };
+  const files = { 'notes.test.ini': 'one\n', gone: 'doomed\n', 'logo.png': '\x89PNG\r\n\x1a\n\0a', old: lines };
   const { top, run, typed, script } = project('resolutions', files);
-  await run({ m: `for f in notes.test.md gone logo.png old; do echo task >> $f; done` }, '--max-attempts', '2');
-  commit(top, { 'notes.test.md': 'one\nmain\n', gone: null, 'logo.png': '\0b', old: null, renamed: `${lines}main\n` });
+  await run({ m: `for f in notes.test.ini gone logo.png old; do echo task >> $f; done` }, '--max-attempts', '2');
+  commit(top, { 'notes.test.ini': 'one\nmain\n', gone: null, 'logo.png': '\0b', old: null, renamed: `${lines}main\n` });
   const bothIn = (file) => `grep -v '^[<=>]\\{7\\}' ${file} > t; mv t ${file}`;
   script('merge', `case $SKEIN_PROMPT in *'as git left it'*) ${bothIn('renamed')};; esac`);
   const failed = await merge(top, 'main');
-  expect(failed).toMatchObject({ state: 'open', detail: 'conflict-markers: notes.test.md' });
+  expect(failed).toMatchObject({ state: 'open', detail: 'conflict-markers: notes.test.ini' });
   expect(failed.attempts.map(({ violations }) => violations[0]?.rule)).toEqual([undefined, 'empty-change', 'conflict-markers']);
 
   const newer = commit(top, { other: 'x\n' });
-  script('merge', `${bothIn('renamed')}; printf 'one\\nmain\\n' > notes.test.md`);
+  script('merge', `${bothIn('renamed')}; printf 'one\\nmain\\n' > notes.test.ini`);
   const held = await merge(top, newer);
   expect(held).toMatchObject({ spec: { id: 'm.2' }, state: 'held', merge: { commit: newer } });
   expect(held.needsReview.map(({ detail }) => detail.replace(/: the merge keeps the version of (the run|\w+).*/, ' $1'))).toEqual(
-    ['gone the run', 'logo.png the run', `notes.test.md ${newer.slice(0, 9)}`],
+    ['gone the run', 'logo.png the run', `notes.test.ini ${newer.slice(0, 9)}`],
   );
   const newest = commit(top, { other: 'y\n' });
   expect(await merge(top, newest)).toMatchObject({ state: 'held', merges: [{ commit: newest }] });
@@ -101,12 +101,13 @@ it('skein land has conflicts resolved unless told not to, also for one task and 
     expect(await typed('land', flag)).toMatchObject({ code: 1, what: expect.stringMatching(/^a conflicts with \S+ in notes$/) });
   expect(calls()).toEqual([]);
 
-  script('merge', `printf 'main task\\n1\\n2\\n3\\n4\\n5\\nb\\n' > notes; echo > adapted`);
-  expect(await typed('land', '1', 'a')).toMatchObject({ code: 0, tasks: ['a', 'a.2'] });
+  script('merge', `printf 'main task\\n1\\n2\\n3\\n4\\n5\\n' > notes; echo > adapted`);
+  expect(await typed('land', '1', 'a')).toMatchObject({ code: 0, tasks: ['a'] });
   expect([git(top, 'show', 'HEAD:notes'), git(top, 'ls-files', 'adapted')]).toEqual(['main task\n1\n2\n3\n4\n5', 'adapted']);
   commit(top, { other: '' });
   expect(await typed('land')).toMatchObject({ code: 0, tasks: ['b'] });
-  expect([git(top, 'diff', '--name-only', 'skein/1'), git(top, 'log', '--merges'), calls()]).toEqual(['other', '', ['merge']]);
+  expect(git(top, 'show', 'HEAD:notes')).toBe('main task\n1\n2\n3\n4\n5\nb');
+  expect([git(top, 'log', '--merges'), calls()]).toEqual(['', ['merge']]);
   expect(await typed('land')).toMatchObject({ how: 'already there' });
   expect(await typed('runs', 'drop', '1')).toMatchObject({ code: 0 });
 });
@@ -128,5 +129,5 @@ it('a resolution survives a crash and stays within the budget', TIMEOUT, async (
   writeFileSync(join(outside, 'gate'), '');
   expect(await typed('resume')).toMatchObject({ code: 0, landed: 2 });
   expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a'] });
-  expect([git(top, 'diff', 'skein/1'), (await typed('verify', '1')).findings]).toEqual(['', []]);
+  expect([git(top, 'show', 'HEAD:notes'), (await typed('verify', '1')).findings]).toEqual(['one\ntask\nmain', []]);
 });

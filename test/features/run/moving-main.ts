@@ -36,7 +36,8 @@ echo $s >> ${outside}/calls; printf %s "$SKEIN_PROMPT" > ${outside}/prompt; sh $
       });
       const agent = flags.includes('--agent') ? [] : ['--agent', `sh ${outside}/agent.sh`];
       const check = flags.includes('--check') ? [] : ['--check', 'grep -q good value'];
-      return typed('run', ...messages, ...agent, '--no-sandbox', '--max-agents', '1', ...check, ...flags);
+      const agents = flags.includes('--max-agents') ? [] : ['--max-agents', '1'];
+      return typed('run', ...messages, ...agent, '--no-sandbox', ...agents, ...check, ...flags);
     },
     reply: (task, text) => {
       script('reply', text);

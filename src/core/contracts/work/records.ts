@@ -157,6 +157,8 @@ export interface AttemptRecord {
   readonly fence: number;
   readonly agent: string;
   readonly base: string;
+  /** The earlier change that its workspace started with. */
+  readonly from?: string;
   /** Set if the attempt writes a reproduction instead of a change. Its `patch` has the tests, and `change` stays null. */
   readonly role?: 'reproduction';
   /** Set if the author of the reproduction was shown how it fails with a change, and could correct it. */

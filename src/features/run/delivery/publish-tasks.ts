@@ -187,7 +187,8 @@ class TaskPublisher {
           'delete or rename it there',
         );
       const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
-      const placement = new Placement(site, objects, this.#view, checks);
+      // After a force push, lines that the branch lacks were removed on purpose.
+      const placement = new Placement(site, objects, this.#view, checks, this.#rewritten.has(task) ? 'none' : 'all');
       const built = isDone
         ? null
         : await this.#build(task, history, { pushed, base, placement }, pending, stack).finally(() => service.checkHalts());
@@ -239,10 +240,13 @@ class TaskPublisher {
         return { ...stack, open: [{ name: branch, commit, url }] };
       }
       if (this.#rewritten.has(task)) throw remote.refusal(newWork);
-      // A task that cannot be separated from an earlier one is stacked on it, but only if that one is to be published too.
+      // A task that cannot be separated from an earlier one is stacked on it, but only if that one is published anyway.
       const entangled = built.entangled === undefined ? '' : this.#originalTaskId(built.entangled);
       const landingIndex = (id: string): number => history.landings.findIndex((one) => one.task === id);
-      const isStackable = this.#context.tasks.includes(entangled) && landingIndex(entangled) < landingIndex(task);
+      const isPublished =
+        this.#context.tasks.includes(entangled) ||
+        (entangled !== '' && (await TaskPullRequests.read(site, service, run, entangled)).open !== undefined);
+      const isStackable = isPublished && landingIndex(entangled) < landingIndex(task);
       if (isStackable && !needs.has(entangled)) needs.add(entangled);
       else await this.#resolveConflict(task, built, base, requested);
     }
@@ -257,7 +261,9 @@ class TaskPublisher {
     const { tip, spec } = this.#view.run;
     const { merge, pick, rejection, conflicts } = blocked;
     const included = new Set([task, ...this.#needs.get(task)!]);
-    const changing = await findChangingTasks(site.io, objects, { from: spec.base, to: tip, paths: conflicts });
+    const merged = merge === undefined ? undefined : await mergeCommits(site.io, objects, tip, merge);
+    const paths = merged?.ok === false ? merged.conflicts : [];
+    const changing = await findChangingTasks(site.io, objects, { from: spec.base, to: tip, paths });
     const isShared = changing.some((id) => id !== null && !included.has(this.#originalTaskId(id)));
 
     if (resolve !== undefined && merge !== undefined && !isShared && !requested.has(merge)) {

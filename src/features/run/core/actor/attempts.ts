@@ -102,8 +102,12 @@ export class Attempts {
     const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
     const conflict = role === undefined && edit === null && canResolve(run, task, agent) ? task.conflict : undefined;
     const conflicted = task.attempts.find((earlier) => earlier.fence === conflict?.fence) ?? null;
+    // An attempt that was interrupted and left no edits is repeated from the work that it was given.
+    const repeated =
+      previousAttempt?.outcome === 'interrupted' && isSameRole && round === null ? previousAttempt.from : undefined;
     // The commit whose edits the workspace starts with, or null for a clean tree.
-    const from = (edit ?? resumed ?? again)?.change ?? conflict?.change ?? (isPick(task) ? null : merged?.start) ?? null;
+    const from =
+      (edit ?? resumed ?? again)?.change ?? repeated ?? conflict?.change ?? (isPick(task) ? null : merged?.start) ?? null;
     const baseline =
       merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
     const attempt = {
@@ -116,6 +120,7 @@ export class Attempts {
       ...(task.revision === 'writing' ? { isRevision: true as const } : {}),
       ...(candidates === undefined ? {} : { isCandidate: true as const }),
       ...coauthorsField(run, agent, resumed ?? again ?? conflicted),
+      ...(from !== null && { from }),
       ...(conflict && { resolves: conflict.fence }),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };

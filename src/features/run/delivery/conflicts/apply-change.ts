@@ -65,7 +65,7 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   for (const [path, versions] of merged.ok ? [] : merged.files) {
     if (request.isGenerated?.(path) === true) continue;
     const forkBlob = fork === base ? versions.base?.sha : (await listBlobIds(io, options, fork)).get(path);
-    const text = await readConflict(files, versions, forkBlob);
+    const text = await readConflict(files, path, versions, forkBlob);
     if (text === null) continue;
     const driver = drivers.get(path);
 
@@ -157,10 +157,12 @@ interface TextConflict extends Readonly<Record<'base' | 'ours' | 'theirs', TextF
  */
 async function readConflict(
   files: FileLines,
+  path: string,
   versions: ConflictedFile,
   forkBlob: string | undefined,
 ): Promise<TextConflict | null> {
-  const isCreatedByLeftOutCommit = versions.base !== undefined && forkBlob === undefined;
+  // An entry in a changelog still makes sense without the rest of the file.
+  const isCreatedByLeftOutCommit = isProse(path) && versions.base !== undefined && forkBlob === undefined;
   if (versions.theirs === undefined || (versions.ours === undefined && !isCreatedByLeftOutCommit)) return null;
   if (Object.values(versions).some(({ mode }) => !mode.startsWith('100'))) return null;
   if (versions.base === undefined && versions.ours?.mode !== versions.theirs.mode) return null;

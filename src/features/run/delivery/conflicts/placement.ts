@@ -49,12 +49,14 @@ export class Placement {
   readonly #objects: ObjectOptions;
   readonly #view: RunView;
   readonly #checks: PlacementChecks;
+  readonly #rules: { readonly attributes: string; readonly combines: work.Combines };
 
-  constructor(site: LandSite, objects: ObjectOptions, view: RunView, checks: PlacementChecks) {
+  constructor(site: LandSite, objects: ObjectOptions, view: RunView, checks: PlacementChecks, combines: work.Combines = 'all') {
     this.#site = site;
     this.#objects = objects;
     this.#view = view;
     this.#checks = checks;
+    this.#rules = { attributes: view.run.spec.base, combines };
   }
 
   /** What was done beyond git's merge. */
@@ -213,10 +215,6 @@ export class Placement {
     );
     if (violations.length > 0) return `Keeping the lines of both sides failed the checks:\n${failure}`;
     return untested ?? (isUnchecked && review[0]?.detail) ?? null;
-  }
-
-  get #rules(): { readonly attributes: string; readonly combines: work.Combines } {
-    return { attributes: this.#view.run.spec.base, combines: 'all' };
   }
 
   async #tree(commit: string): Promise<string> {

@@ -43,6 +43,7 @@ interface Region {
 }
 
 const HEADING = /^(?:#{1,6} |={1,6} |([=~^*-])\1{2,}\s*$)/;
+const FENCE = /^\s*(?:```|~~~\w|~~~$)/m;
 const LIST_ITEM = /^ {0,3}[-*+] /;
 
 export function mergeLines(merge: LineMerge): MergedLines {
@@ -61,8 +62,9 @@ export function mergeLines(merge: LineMerge): MergedLines {
 }
 
 function findRegions({ base, ours, theirs }: LineMerge): Region[] {
-  const aligned = ours.map((edit, at) => alignDeletion(base, edit, ours[at - 1]?.end ?? 0, theirs));
-  const edits = [...aligned.map((edit) => ['ours', edit] as const), ...theirs.map((edit) => ['theirs', edit] as const)];
+  const ourEdits = ours.map((edit, at) => alignDeletion(base, edit, ours[at - 1]?.end ?? 0, theirs));
+  const theirEdits = theirs.map((edit, at) => alignInsertion(base, edit, theirs[at - 1]?.end ?? 0, ourEdits));
+  const edits = [...ourEdits.map((edit) => ['ours', edit] as const), ...theirEdits.map((edit) => ['theirs', edit] as const)];
   const regions: Region[] = [];
   for (const [side, edit] of edits.toSorted(([, a], [, b]) => a.start - b.start)) {
     let region = regions.at(-1);
@@ -83,6 +85,16 @@ function alignDeletion(base: readonly string[], edit: LineEdit, startMin: number
   const start = edit.start - (edit.end - inner.start);
   const isEquivalent = start >= startMin && isSame(base.slice(start, edit.start), base.slice(inner.start, edit.end));
   return isEquivalent ? { start, end: inner.start, lines: [] } : edit;
+}
+
+/** Likewise, moves an insertion from within an edit of the other side to its start, if that gives the same text. */
+function alignInsertion(base: readonly string[], edit: LineEdit, startMin: number, others: readonly LineEdit[]): LineEdit {
+  const outer = others.find(({ start, end }) => start < edit.start && edit.start < end);
+  if (edit.start < edit.end || outer === undefined || outer.start < startMin) return edit;
+  const skipped = base.slice(outer.start, edit.start);
+  const text = [...skipped, ...edit.lines];
+  const isEquivalent = isSame(text.slice(edit.lines.length), skipped);
+  return isEquivalent ? { start: outer.start, end: outer.start, lines: text.slice(0, edit.lines.length) } : edit;
 }
 
 function mergeRegion({ base, unshared, keeps, labels }: LineMerge, region: Region): MergedLines {
@@ -134,8 +146,9 @@ function union(first: readonly string[], second: readonly string[]): readonly st
 /** Two changelog entries that each begin the section "Unreleased" become one section with one list. */
 function joinProse(first: readonly string[], second: readonly string[]): readonly string[] {
   const common = first.slice(0, commonLength(first, second));
-  let shared = common.findLastIndex((line) => HEADING.test(line)) + 1;
-  const hasHeading = shared > 0;
+  const fence = common.findIndex((line) => FENCE.test(line));
+  const headingEnd = common.findLastIndex((line, at) => HEADING.test(line) && (fence < 0 || at < fence)) + 1;
+  let shared = headingEnd;
   while (shared < common.length && isBlank(common[shared]!)) shared += 1;
 
   const firstItems = listItems(first.slice(shared));
@@ -145,8 +158,7 @@ function joinProse(first: readonly string[], second: readonly string[]): readonl
     const items = [...firstItems, ...secondItems.filter((item) => !known.has(item.join('')))];
     return [...first.slice(0, shared), ...items.flat(), ...second.slice(second.findLastIndex((line) => !isBlank(line)) + 1)];
   }
-  const headingEnd = hasHeading ? common.findLastIndex((line) => HEADING.test(line)) + 1 : 0;
-  const restStart = hasHeading && isBlank(first.at(-1)!) ? shared : headingEnd;
+  const restStart = headingEnd > 0 && isBlank(first.at(-1)!) ? shared : headingEnd;
   return [...first.slice(0, restStart), ...join(first.slice(restStart), second.slice(restStart))];
 }
 

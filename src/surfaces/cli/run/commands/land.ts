@@ -4,7 +4,7 @@
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
-import { unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { tasksToDeliver } from '../delivered-tasks.ts';
 import { verdictRow } from '../report.ts';
@@ -19,31 +19,26 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const dryRun = flags.on('dry-run');
   const expectedPlan = flags.text('plan');
   const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
-  const {
-    branch,
-    how,
-    from,
-    to,
-    tasks,
-    verdicts,
-    notes = [],
-    plan,
-  } = unwrap(
-    await runs.land(run, ids, {
-      ...(await conflictResolutionOptions(flags, surface, runs.repository)),
-      hooks: !flags.on('no-verify'),
-      ...(dryRun ? { dryRun } : {}),
-      ...(expectedPlan === null ? {} : { plan: expectedPlan }),
-      ...(by === '' ? {} : { by }),
-    }),
-  );
+  // Without arguments it takes the newest run, which is not all that is ready.
+  const { waiting } = flags.words.length === 0 ? await listTasks(runs) : { waiting: [] };
+  const elsewhere = waiting.filter((one) => one.kind === 'ready' && one.run !== run);
+  const others = elsewhere.map(({ task }) => task);
+  const landed = await runs.land(run, ids, {
+    ...(await conflictResolutionOptions(flags, surface, runs.repository)),
+    hooks: !flags.on('no-verify'),
+    ...(dryRun ? { dryRun } : {}),
+    ...(expectedPlan === null ? {} : { plan: expectedPlan }),
+    ...(by === '' ? {} : { by }),
+  });
+  if (!landed.ok && elsewhere[0] !== undefined && !waiting.some((one) => one.kind === 'ready' && one.run === run)) {
+    const details = [...landed.problem.details, ...elsewhere.map((one) => `ready in run ${one.run}: ${one.task}`)];
+    throw new ProblemError({ ...landed.problem, details, next: `skein land ${shellWord(elsewhere[0].task)}` });
+  }
+  const { branch, how, from, to, tasks, verdicts, notes = [], plan, combined } = unwrap(landed);
   // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
   const read = ids.length > 0 ? null : await runs.read(run);
   const unfinished =
     read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
-  // Without arguments it takes the newest run, which is not all that is ready.
-  const { waiting } = flags.words.length === 0 ? await listTasks(runs) : { waiting: [] };
-  const others = waiting.filter((one) => one.kind === 'ready' && one.run !== run).map(({ task }) => task);
   const document = {
     schema: 'skein.land.v1',
     run,
@@ -54,6 +49,8 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     tasks,
     verdicts: verdicts.map(verdictDocument),
     notes,
+    ...(combined && { combined }),
+    ...(elsewhere.length > 0 && { readyElsewhere: elsewhere.map((one) => ({ run: one.run, task: one.task })) }),
     ...(dryRun ? { dryRun, plan: plan ?? null } : {}),
   };
   return {

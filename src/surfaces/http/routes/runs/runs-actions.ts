@@ -146,12 +146,20 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     summary: 'Show what landing the run would do to the branch that is checked out',
     role: 'viewer',
     params: Type.Object(RUN_PARAMS),
-    query: Type.Object({ task: OnlyTask }),
+    query: Type.Object({
+      task: OnlyTask,
+      resolve: Type.Optional(
+        Type.Boolean({ description: "Plan for the tasks' agents to resolve conflicts, instead of refusing them" }),
+      ),
+    }),
     response: Type.Object(
       {
         ...LANDING,
         plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
         unfinished: Count,
+        conflicts: Type.Optional(
+          Type.Array(Text, { description: 'Set if landing this plan may start an agent. It has the first known conflict' }),
+        ),
         changes: Type.Array(Type.Object({ task: Text, title: Text, ...LABELLED, place: orNull(Place) }), {
           description: 'The evidence for each of `tasks`',
         }),
@@ -161,7 +169,16 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, params: { run }, query }) {
       const { fleet } = await findRun(context, run);
       const named = await tasksToLand(context, run, query.task);
-      const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, named, { dryRun: true }));
+      const {
+        branch,
+        how,
+        from,
+        to,
+        tasks,
+        notes = [],
+        plan = null,
+        conflicts,
+      } = unwrap(await fleet.land(run, named, { dryRun: true, plansResolution: query.resolve === true }));
       // Read the run and its branch after the plan, which may include a commit that is only a moment old.
       const { view } = await findRun(context, run);
       (await deliveryReader(context)).refresh();
@@ -174,7 +191,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       });
       // `given` marks the tasks that the user gave, as opposed to those that Skein found.
       const unfinished = named.length > 0 ? 0 : view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
-      return { branch, how, from, to, tasks, notes, plan, unfinished, changes };
+      return { branch, how, from, to, tasks, notes, plan, unfinished, changes, ...(conflicts && { conflicts }) };
     },
   }),
   route({

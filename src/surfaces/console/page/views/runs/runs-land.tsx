@@ -52,15 +52,15 @@ export function Land(props: {
  */
 function LandingPlan({ run, task: only }: { readonly run: string; readonly task: string | undefined }): View {
   const runBranch = `skein/${run}`;
-  const found = useData(endpoint('/runs/{run}/landing', { run, task: only }));
-  const show = ({ plan, branch, how, from, to, changes, notes, unfinished }: Schema<'LandingPlan'>): View => {
+  const found = useData(endpoint('/runs/{run}/landing', { run, task: only, resolve: true }));
+  const show = ({ plan, branch, how, from, to, changes, notes, unfinished, conflicts }: Schema<'LandingPlan'>): View => {
     const yours = <code>{escapeInvisible(branch)}</code>;
     if (plan === null) return <p>{yours} already contains these changes.</p>;
     const unproven = changes.filter(({ label }) => label === 'unverified').length;
     const facts = {
       From: <code>{runBranch}</code>,
       To: yours,
-      Move: (
+      Move: from !== to && (
         <>
           <code>
             {from.slice(0, 9)}..{to.slice(0, 9)}
@@ -73,6 +73,16 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
     return (
       <>
         <Facts of={facts} />
+        {conflicts !== undefined && (
+          <Notice tone="busy">
+            {conflicts.length === 0 ? (
+              'If the combined changes fail the checks, that is a conflict.'
+            ) : (
+              <b>{escapeInvisible(conflicts.join('; '))}.</b>
+            )}{' '}
+            The task's agent resolves it first, which costs money within the run's limits.
+          </Notice>
+        )}
         {unproven > 0 && (
           <Notice tone="busy">
             <b>

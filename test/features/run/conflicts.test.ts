@@ -1,0 +1,120 @@
+/** Tasks of one run that change the same lines, with real git and checks. The base has a failing test. */
+import { describe, expect, it } from 'vitest';
+import { entry, outcomes, overlapping, tested, TIMEOUT, untested } from './overlapping-tasks.ts';
+
+describe('insertions at the same place', TIMEOUT, () => {
+  it('are combined with no agent if tests verify each side', async () => {
+    const { together, resolutions, show, typed } = overlapping('combined');
+    const { b, c } = await together(Object.fromEntries(['a', 'b', 'c'].map((id) => [id, `${tested(id)}; ${entry(id)}`])));
+    expect(resolutions()).toBe(0);
+    expect(b).toMatchObject({ state: 'landed', combined: ['lib.js', 'test/all.js', 'CHANGES.md'] });
+    expect(c.verifiedBy).toEqual(['node run-tests.cjs: c']);
+    expect(show('skein/1:CHANGES.md').split('\n').toSorted()).toEqual(['# Changes', '- a', '- b', '- c']);
+    expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+  });
+
+  it.each([
+    ['the first', untested('a'), tested('b')],
+    ['the second', tested('a'), untested('b')],
+  ])('go to the agent if %s has no test', async (which, a, b) => {
+    const { together, prompt } = overlapping(`untested ${which}`.replaceAll(' ', '-'));
+    const tasks = await together({ a, b }, '--max-attempts', '1');
+    expect(tasks.b.attempts).toMatchObject([
+      { outcome: 'conflict', conflict: { files: ['lib.js'], with: ['a'] } },
+      { outcome: 'landed', resolves: 1 },
+    ]);
+    expect(prompt()).toContain('- "Task a');
+  });
+
+  it('do not land while one test shadows another', async () => {
+    const { together, prompt } = overlapping('shadowed');
+    const { b } = await together({ a: tested('a', 'works'), b: tested('b', 'works') });
+    expect(prompt()).toContain('shadowed by one of the same name');
+    expect(outcomes(b)).toEqual(['conflict', 'held']);
+  });
+
+  it('in prose go to the agent if the checks reject their combination', async () => {
+    const { together, script, show } = overlapping('unsorted', { 'CHANGES.md': '- a\n' });
+    script('merge', `grep -q '^<<<<<<<' CHANGES.md && grep '^-' CHANGES.md | sort -o CHANGES.md`);
+    await together({ z: entry('z'), b: entry('b') }, '--check', `grep '^-' *.md | sort -c`, '--max-attempts', '1');
+    expect(show('skein/1:CHANGES.md')).toBe('- a\n- b\n- z');
+  });
+});
+
+describe('a resolution', TIMEOUT, () => {
+  it('is needed once for each of four tasks that edit one line, and keeps their labels', async () => {
+    const { together, resolutions, show, typed } = overlapping('one-line');
+    const ids = ['a', 'b', 'c', 'd'];
+    const tasks = await together(
+      Object.fromEntries(ids.map((id) => [id, `echo ${id} > setting; ${tested(id)}`])),
+      '--max-attempts',
+      '1',
+    );
+    expect(resolutions()).toBe(3);
+    expect(show('skein/1:setting').split('\n').toSorted()).toEqual(ids);
+    for (const id of ids) expect(tasks[id].verifiedBy).toEqual([`node run-tests.cjs: ${id}`]);
+    expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+    expect(await typed('replay', '1')).toMatchObject({ code: 0 });
+  });
+
+  it("that removes the other task's test is a failed attempt, whatever is allowed", async () => {
+    const { together, script } = overlapping('lost-test');
+    script('merge', `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}\\|^tests.a ' $f > t; mv t $f; done`);
+    const flags = ['--allow', 'removed-test', '--allow', 'incomplete', '--max-attempts', '2'];
+    const { b } = await together({ a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` }, ...flags);
+    expect(outcomes(b)).toEqual(['conflict', 'refused', 'refused']);
+    expect(b.detail).toContain('this test of the other change no longer passes');
+  });
+
+  it('that drops the other side is held', async () => {
+    const { together, script } = overlapping('dropped-side');
+    script('merge', 'echo b > setting');
+    const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' });
+    expect(b).toMatchObject({ state: 'held', detail: expect.stringContaining('drops that of the other change') });
+  });
+
+  it('gives way to a fresh start if the command is a codemod, and doubles nothing', async () => {
+    const { together, script, show } = overlapping('codemod');
+    const codemod = `${untested('b')}; ${entry('b')}`;
+    script('merge', codemod);
+    const { b } = await together({ a: untested('a'), b: codemod }, '--max-attempts', '1');
+    expect(outcomes(b)).toEqual(['conflict', 'conflict', 'landed']);
+    expect(show('skein/1:CHANGES.md')).toBe('# Changes\n- b');
+  });
+});
+
+describe('a held change that conflicts with later work', TIMEOUT, () => {
+  async function heldBehind(name, change) {
+    const site = overlapping(name);
+    await site.together({ h: `${change('h')}; echo x > .travis.yml`, a: change('a'), 'later, needs: h': entry('later') });
+    site.calls();
+    return site;
+  }
+
+  it('keeps its approval if the resolution has the approved lines, and starts no other task', async () => {
+    const { typed, calls } = await heldBehind('approved-lines', untested);
+    expect(await typed('approve', '1', 'h')).toMatchObject({ code: 0, tasks: [{ state: 'landed' }] });
+    expect(calls()).toEqual(['merge']);
+    expect(await typed('resume')).toMatchObject({ code: 0, landed: 3 });
+  });
+
+  it('is held again, with the difference, if the resolution has other lines', async () => {
+    const { typed, script, tasks } = await heldBehind('unapproved-lines', (id) => `echo ${id} > setting`);
+    script('merge', 'echo a and h > setting');
+    expect(await typed('approve', '1', 'h')).toMatchObject({ code: 1, tasks: [{ state: 'held' }] });
+    expect((await tasks()).h.detail).toContain('setting: +a and h');
+    expect(await typed('approve', '1', 'h')).toMatchObject({ code: 0 });
+  });
+
+  it('waits for a resume if it is approved with --no-resolve', async () => {
+    const { typed, calls } = await heldBehind('approved-only', untested);
+    expect(await typed('approve', '1', 'h', '--no-resolve')).toMatchObject({ code: 1, next: ['skein resume 1'] });
+    expect(calls()).toEqual([]);
+  });
+
+  it('is still in the files when its agent gets a reply', async () => {
+    const { reply, tasks, show } = await heldBehind('replied', untested);
+    await reply('h', 'true');
+    expect(show(`${(await tasks()).h.attempts.at(-1).change}:lib.js`)).toMatch(/'a'.*\n.*'h'/);
+  });
+});

@@ -1,0 +1,124 @@
+/** Landing some of a run's overlapping tasks, in any order. */
+import { describe, expect, it } from 'vitest';
+import { openRuns } from '../../../src/entry/runs.ts';
+import { commit } from './moving-main.ts';
+import { entry, overlapping, tested, TIMEOUT, untested } from './overlapping-tasks.ts';
+import { git } from './repositories.ts';
+
+const waiting = async (typed) => ((await typed('status')).inbox ?? []).map(({ task }) => task);
+
+describe('landing without an agent', TIMEOUT, () => {
+  it('takes tested tasks in reverse order, and no line of a dismissed one', async () => {
+    const { top, together, typed, show } = overlapping('reversed', { '.gitattributes': 'setting merge=union\n' });
+    await together(
+      Object.fromEntries(['ant', 'bee', 'cat'].map((id) => [id, `${tested(id)}; ${entry(id)}; echo ${id} >> setting`])),
+    );
+    await typed('task', 'dismiss', 'bee');
+    expect(await typed('land', 'cat', '--no-resolve')).toMatchObject({ code: 0, tasks: ['cat'] });
+    expect(await typed('land', '--no-resolve')).toMatchObject({ code: 0, combined: ['CHANGES.md', 'lib.js', 'test/all.js'] });
+    expect(show('HEAD:setting')).toBe('none\ncat\nant');
+    expect(git(top, 'diff', 'HEAD~2')).not.toContain('bee');
+    expect(show('HEAD')).toContain('Skein-Completion: verified by');
+    expect(await waiting(typed)).toEqual([]);
+  });
+
+  it('keeps a line that the task and a left-out one both wrote', async () => {
+    const { together, typed, show } = overlapping('shared-heading');
+    await together({ a: `echo '## Next' >> CHANGES.md; ${entry('a')}`, b: `echo '## Next' >> CHANGES.md; ${entry('b')}` });
+    await typed('land', 'b', '--no-resolve');
+    expect(show('HEAD:CHANGES.md')).toBe('# Changes\n## Next\n- b');
+  });
+
+  it('takes a task as it was before its conflict with a left-out one', async () => {
+    const { together, typed, show, script } = overlapping('before-conflict');
+    script('merge', 'echo a and b > setting');
+    await together({ a: 'echo a > setting', b: 'echo b > setting' });
+    expect(await typed('land', 'b', '--no-resolve')).toMatchObject({ code: 0 });
+    expect(show('HEAD:setting')).toBe('b');
+  });
+
+  it('recognizes a squashed task whose line was edited later', async () => {
+    const { top, run, typed } = overlapping('squashed');
+    await run({ a: entry('a') });
+    git(top, 'merge', '--squash', 'skein/1');
+    git(top, 'commit', '-qm', 'Squash');
+    commit(top, { 'CHANGES.md': '# Changes\n- reworded\n' });
+    expect(await typed('land')).toMatchObject({ code: 0, how: 'already there' });
+  });
+
+  it.each([
+    ['configured', { 'skein.yaml': 'checks: ["! grep -q DEBUG CHANGES.md"]' }],
+    ['detected', { 'package.json': '{"scripts":{"test":"sh no-debug.sh"}}', 'no-debug.sh': '! grep -q DEBUG CHANGES.md' }],
+  ])('runs a %s check that the branch has gained', async (kind, files) => {
+    const { top, run, typed } = overlapping(`${kind}-check`);
+    await run({ a: entry('DEBUG'), b: entry('b') });
+    commit(top, files);
+    expect(await typed('land', 'a')).toMatchObject({ code: 1, what: expect.stringContaining('fail the checks') });
+    expect(await typed('land', 'b')).toMatchObject({ code: 0 });
+  });
+
+  it('names the ready tasks of older runs if the newest has none', async () => {
+    const { run, typed } = overlapping('older-run');
+    await run({ a: entry('a') });
+    await run({ b: 'exit 1' }, '--max-attempts', '1');
+    expect(await typed('land')).toMatchObject({ code: 1, details: ['ready in run 1: a'], next: 'skein land a' });
+  });
+});
+
+describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
+  async function stacked(name) {
+    const site = overlapping(name);
+    await site.run({ a: `printf 'a\\nonly a\\n' > setting`, 'b, needs: a': `printf 'a and b\\nonly a\\n' > setting` });
+    site.calls();
+    return site;
+  }
+
+  it("is put on the branch by its agent, which leaves the run's branch alone", async () => {
+    const { top, typed, script, show, resolutions } = await stacked('separated');
+    const tip = git(top, 'rev-parse', 'skein/1');
+    const refused = await typed('land', '1', 'b', '--no-resolve');
+    expect(refused.next).toBe('let its agent resolve the conflict: skein land 1 b');
+
+    script('merge', 'echo b > setting');
+    expect(await typed('land', '1', 'b')).toMatchObject({ code: 0, tasks: ['b'] });
+    expect(show('HEAD:setting')).toBe('b');
+    expect(await waiting(typed)).toEqual(['a']);
+
+    script('merge', `printf 'a and b\\nonly a\\n' > setting`);
+    expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a'] });
+    expect(resolutions()).toBe(2);
+    expect(git(top, 'rev-parse', 'skein/1')).toBe(tip);
+    expect(await waiting(typed)).toEqual([]);
+    expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+    expect(await typed('replay', '1')).toMatchObject({ code: 0 });
+  });
+
+  it('is held if its agent copies a line of that task, and is reused after the branch has moved', async () => {
+    const { top, typed, script, resolutions } = await stacked('copied');
+    script('merge', `printf 'b\\nonly a\\n' > setting`);
+    expect((await typed('land', '1', 'b')).what).toContain('adds a line of a task that is left out: only a');
+    await typed('approve', '1', 'b.2');
+    commit(top, { other: '' });
+    expect(await typed('land', '1', 'b')).toMatchObject({ code: 0 });
+    expect(resolutions()).toBe(1);
+  });
+
+  it('leaves the list if its resolution failed and the whole run lands instead', async () => {
+    const { typed, script } = await stacked('abandoned');
+    script('merge', 'echo b > setting; echo bad > value');
+    expect((await typed('land', '1', 'b')).what).toContain('is not done');
+    expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
+    expect(await waiting(typed)).toEqual([]);
+  });
+});
+
+it('starts an agent for a plan only if that plan included the resolution', TIMEOUT, async () => {
+  const { top, run, typed, show } = overlapping('planned');
+  await run({ a: untested('a') });
+  commit(top, { 'lib.js': 'exports.names = [];\nexports.mine = 1;\n' });
+  const { plan, conflicts } = (await (await openRuns(top)).value.land('1', [], { dryRun: true, plansResolution: true })).value;
+  expect(conflicts).toEqual([expect.stringContaining('in lib.js')]);
+  expect(await typed('land', '--plan', '0')).toMatchObject({ code: 1 });
+  expect(await typed('land', '--plan', plan)).toMatchObject({ code: 0 });
+  expect(show('HEAD:lib.js')).toMatch(/mine.*\n.*'a'/);
+});
