@@ -3315,6 +3315,8 @@ export interface components {
             readonly notes: readonly string[];
             readonly plan: string | null;
             readonly unfinished: number;
+            /** @description Set if landing this plan may start an agent. It has the first known conflict */
+            readonly conflicts?: readonly string[];
             /** @description The evidence for each of `tasks` */
             readonly changes: readonly {
                 readonly task: string;
@@ -7594,6 +7596,7 @@ export interface operations {
         readonly parameters: {
             readonly query?: {
                 readonly task?: string;
+                readonly resolve?: boolean;
             };
             readonly header?: never;
             readonly path: {

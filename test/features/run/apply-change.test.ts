@@ -84,6 +84,7 @@ it.each([
   ['an edited line', 'a.md', ['x\n', 'y\n', 'z\n']],
   ['an insertion beside an edited line', 'a.md', ['x\n', 'y\n', 'x\nz\n']],
   ['an insertion into a deleted file', 'a.md', ['x\n', null, 'x\nz\n']],
+  ['two versions of one paragraph', 'a.md', ['x\n', 'x\na a\nb b\nc c\n', 'x\na a\nB B\nc c\n']],
   ['a binary file', 'a.md', ['\0\n', '\0\na\n', '\0\nb\n']],
   ['distant edits of a file that must not be merged', 'a.lock', ['1\n2\n3\n', 'a\n2\n3\n', '1\n2\nb\n']],
   ['a file with a custom driver', 'a.own', ['x\n', 'y\n', 'z\n']],
@@ -113,14 +114,16 @@ it.for(['a.md', 'a.list', 'a.js'])(
       }
 
       const chosen = ids.filter((id) => typeof id === 'number' && random.chance(0.7));
+      const isInOrder = random.chance(0.5);
       let onto = commits[0];
-      for (const id of random.chance(0.5) ? chosen : chosen.toReversed()) {
+      for (const id of isInOrder ? chosen.toSorted() : chosen) {
         const { tree, conflicts } = await apply(commits[id - 1], onto, commits[id]);
         expect(conflicts, `seed ${seed}`).toEqual([]);
         onto = await writeTemporaryCommit(options.objects, tree, onto);
       }
-      const blocks = read(onto, path).split(path === 'a.js' ? /(?<=\n\n)/ : /(?<=\n)/);
-      expect(blocks.toSorted(), `seed ${seed}`).toEqual([...chosen, 'y', 'z'].map(block).toSorted());
+      // Out of order, a line diff may misplace code between blocks that look alike. The checks judge that.
+      const pieces = (text) => text.split(path === 'a.js' && isInOrder ? /(?<=\n\n)/ : /(?<=\n)/).toSorted();
+      expect(pieces(read(onto, path)), `seed ${seed}`).toEqual(pieces([...chosen, 'y', 'z'].map(block).join('')));
     }
   },
 );

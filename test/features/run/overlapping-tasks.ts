@@ -39,7 +39,7 @@ export function overlapping(name, files = {}) {
   return {
     ...site,
     tasks,
-    async together(scripts, ...flags) {
+    together: async (scripts, ...flags) => {
       const ids = Object.keys(scripts).map((key) => key.split(',')[0]);
       const ordered = Object.entries(scripts).map(([key, text], at) => [key, at === 0 ? text : `${after(ids[at - 1])}\n${text}`]);
       const check = flags.includes('--check') ? [] : ['--check', 'node run-tests.cjs'];

@@ -21,7 +21,10 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
     .slice(0, CHECKS_MAX)
     .map(({ check, status }) => ({ check, status }));
   const change = task.landedChange ?? changeOfAttempt(task);
-  const { decisionRecord } = task.attempts.find(({ outcome }) => outcome === 'landed') ?? {};
+  const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
+  // The decisions of a resolved change were made before its conflict.
+  const resolved = task.attempts.find(({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict');
+  const { decisionRecord } = (resolved?.decisionRecord?.status === 'stated' ? resolved : landed) ?? {};
   return {
     task: spec.id,
     title: spec.title,

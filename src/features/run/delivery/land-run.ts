@@ -278,8 +278,12 @@ class Lander {
   }
 
   /** A halt during the checks must keep the branch from moving, and is reported instead of the error that it causes. */
-  #unlessHalted<T>(pending: Promise<T>): Promise<T> {
-    return pending.finally(() => refuseIfHalted(this.#site, this.#view));
+  async #unlessHalted<T>(pending: Promise<T>): Promise<T> {
+    try {
+      return await pending;
+    } finally {
+      await refuseIfHalted(this.#site, this.#view);
+    }
   }
 }
 

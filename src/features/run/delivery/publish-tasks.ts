@@ -152,6 +152,10 @@ class TaskPublisher {
     const needs = new Set(
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
+    const reportHalt = async (error: unknown): Promise<never> => {
+      await service.checkHalts(); // report a halt as such if it interrupted the checks
+      throw error;
+    };
     const requested = new Set<string>();
     let checks: PlacementChecks = 'code';
     // Each iteration tries to build and publish the branch. After a conflict the loop repeats, either with one more task as a
@@ -191,7 +195,7 @@ class TaskPublisher {
       const placement = new Placement(site, objects, this.#view, checks, this.#rewritten.has(task) ? 'none' : 'all');
       const built = isDone
         ? null
-        : await this.#build(task, history, { pushed, base, placement }, pending, stack).finally(() => service.checkHalts());
+        : await this.#build(task, history, { pushed, base, placement }, pending, stack).catch(reportHalt);
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
         const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
         this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
@@ -200,10 +204,7 @@ class TaskPublisher {
       if (built.ok) {
         await this.#refuseRemovedCommits(task, remote, built.commit);
         const changed = { from: built.from, to: built.commit, commits: taskCommits };
-        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(async (error: unknown) => {
-          await service.checkHalts(); // report a halt as such if it interrupted the checks
-          throw error;
-        });
+        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(reportHalt);
         if (violations.length > 0 && placement.isTentative && checks !== 'all') {
           checks = 'all';
           continue;

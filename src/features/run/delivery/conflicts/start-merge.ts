@@ -13,7 +13,7 @@ import { FILES_IN_RECORD } from '../../core/actor/bounds.ts';
 import { isProse } from '../core/combinations.ts';
 import { applyChange } from './apply-change.ts';
 import { markConflicts } from './marked-workspace.ts';
-import { areVerified, describeChanges } from './other-changes.ts';
+import { areVerified, describeChanges, findChangingTasks } from './other-changes.ts';
 
 type Merge = NonNullable<work.BaselinePayload['merge']>;
 
@@ -40,6 +40,12 @@ async function startMerge(io: GitIo, options: ObjectOptions, onto: string, merge
   const fork = (await mergeBase(io, options, onto, commit))!;
   const sides = { base: fork, onto, change: commit };
   const { tree, conflicts, combined } = await applyChange(io, options, { ...sides, isMerge: true, attributes, combines });
+
+  // If both sides have a commit of the same task, as after a squash, their insertions are versions of the same lines.
+  const tasksIn = (to: string): Promise<(string | null)[]> => findChangingTasks(io, options, { from: fork, to, paths: combined });
+  const own = await tasksIn(onto);
+  if ((await tasksIn(commit)).some((task) => task !== null && own.includes(task)))
+    return startMerge(io, options, onto, { ...merge, combines: 'none' });
 
   const paths = combined.filter((path) => !isProse(path));
   const isVerified = (to: string): Promise<boolean> => areVerified(io, options, { from: fork, to, paths });

@@ -97,11 +97,13 @@ export function carrySettings({ spec }: work.RunRecord, { conflict }: work.TaskR
 
 /** What a resolution keeps of the change that it replaces: its description and, if its lines are the same, its approval. */
 export function inheritedByResolution(
-  { conflict, spec }: work.TaskRecord,
+  task: work.TaskRecord,
   attempt: work.AttemptRecord,
   { unapproved }: work.TakeResult,
 ): Pick<work.AttemptRecord, 'said' | 'approval'> & { readonly review: readonly work.ReviewReason[] } {
-  const description = (attempt.resolves === undefined ? undefined : conflict?.finished?.said) ?? '';
+  const { conflict, spec } = task;
+  const isOnlyResolved = attempt.resolves !== undefined && conflict?.finished?.replies === replyCount(task);
+  const description = isOnlyResolved ? conflict.finished.said : '';
   const said = description === '' ? {} : { said: description };
   const review = spec.given ? admissionReasons(description) : [];
   const approval = conflict?.approved?.approval;

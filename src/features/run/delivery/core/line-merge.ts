@@ -113,13 +113,17 @@ function mergeRegion({ base, unshared, keeps, labels }: LineMerge, region: Regio
 
   if (keeps === 'union') return { lines: union(first, second), status: 'merged' };
   if (onlyInserted && ourAdded.length === 0 && isBeside && keeps !== 'none') return { lines: theirAdded, status: 'merged' };
-  if (onlyInserted && keeps === 'prose') return { lines: joinProse(first, second), status: 'combined' };
+  const prose = onlyInserted && keeps === 'prose' ? joinProse(first, second) : null;
+  if (prose !== null) return { lines: prose, status: 'combined' };
   if (onlyInserted && keeps === 'code') return { lines: join(first, second), status: 'combined' };
 
   const ending = [...ours, ...theirs][0]?.endsWith('\r\n') === true ? '\r\n' : '\n';
   const own = theirs.filter((line) => !unshared.has(line) || theirAdded.includes(line) || ours.includes(line));
-  const marked = [`<<<<<<< ${labels.ours}${ending}`, ours, `=======${ending}`, onlyInserted ? theirAdded : own];
-  return { lines: [...marked, `>>>>>>> ${labels.theirs}${ending}`].flat(), status: 'conflict' };
+  const incoming = onlyInserted ? theirAdded : own;
+  // Two new files often begin alike, for example with their imports.
+  const shared = base.length === 0 ? commonLength(ours, incoming) : 0;
+  const marked = [`<<<<<<< ${labels.ours}${ending}`, ours.slice(shared), `=======${ending}`, incoming.slice(shared)];
+  return { lines: [ours.slice(0, shared), ...marked, `>>>>>>> ${labels.theirs}${ending}`].flat(), status: 'conflict' };
 }
 
 function applyEdits(base: readonly string[], region: Region, edits: readonly LineEdit[]): string[] {
@@ -143,8 +147,11 @@ function union(first: readonly string[], second: readonly string[]): readonly st
   return [...first.slice(0, leading), ...join(middle(first), middle(second)), ...first.slice(first.length - trailing)];
 }
 
-/** Two changelog entries that each begin the section "Unreleased" become one section with one list. */
-function joinProse(first: readonly string[], second: readonly string[]): readonly string[] {
+/**
+ * Two changelog entries that each begin the section "Unreleased" become one section with one list. Returns null for two versions
+ * of the same text, most of which would be doubled.
+ */
+function joinProse(first: readonly string[], second: readonly string[]): readonly string[] | null {
   const common = first.slice(0, commonLength(first, second));
   const fence = common.findIndex((line) => FENCE.test(line));
   const headingEnd = common.findLastIndex((line, at) => HEADING.test(line) && (fence < 0 || at < fence)) + 1;
@@ -159,7 +166,19 @@ function joinProse(first: readonly string[], second: readonly string[]): readonl
     return [...first.slice(0, shared), ...items.flat(), ...second.slice(second.findLastIndex((line) => !isBlank(line)) + 1)];
   }
   const restStart = headingEnd > 0 && isBlank(first.at(-1)!) ? shared : headingEnd;
-  return [...first.slice(0, restStart), ...join(first.slice(restStart), second.slice(restStart))];
+  const joined = join(first.slice(restStart), second.slice(restStart));
+  const areBothKept = restStart + joined.length > Math.max(first.length, second.length);
+  return areBothKept && areMostlySame(first.slice(restStart), second.slice(restStart))
+    ? null
+    : [...first.slice(0, restStart), ...joined];
+}
+
+function areMostlySame(first: readonly string[], second: readonly string[]): boolean {
+  const withWords = (lines: readonly string[]): Set<string> => new Set(lines.filter((line) => /\S +\S/.test(line)));
+  const ours = withWords(first);
+  const theirs = withWords(second);
+  const shared = [...ours].filter((line) => theirs.has(line)).length;
+  return shared > 1 && 2 * shared > Math.min(ours.size, theirs.size);
 }
 
 /** Splits a list into its items, each with its indented continuation. Returns null for any other text. */
