@@ -27,6 +27,8 @@ export interface TaskOutline extends Labelled {
   readonly original: string;
   /** The id of its newest round, apart from finished merges and cancelled follow-ups. */
   readonly latest: string;
+  /** Set if that round only resolves a conflict with another branch. */
+  readonly isMerge?: true;
   readonly identity: string | null;
   readonly title: string;
   readonly state: work.TaskState;
@@ -81,6 +83,7 @@ export async function outlineRun(
       task: kind === 'ready' ? id : task.spec.id,
       original: id,
       latest: (task.state === 'landed' ? lastCommittedRound(rounds) : task).spec.id,
+      ...(task.merge !== undefined && { isMerge: true }),
       identity: byId.get(id)!.spec.identity ?? null,
       title: rounds[0]!.spec.title,
       state: task.state,
@@ -105,7 +108,12 @@ export async function outlineRun(
     base: spec.base,
     baseBranch: spec.baseBranch ?? null,
     hasPullRequests: (await readRunLedger(repository, run, startedAt)).urls.size > 0,
-    tasks: done.map((task) => ({ id: task.spec.id, original: originalId(task), commit: task.commit! })),
+    tasks: done.map((task) => ({
+      id: task.spec.id,
+      original: originalId(task),
+      commit: task.commit!,
+      isMerge: task.merge !== undefined,
+    })),
     paths: knowsPaths ? contents.flatMap((content) => content!.files.map(({ path }) => path)) : null,
   };
   return { row, tasks, finished };

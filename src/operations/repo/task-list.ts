@@ -44,13 +44,18 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
   const ready = new Set(
     runs.flatMap(({ outline: { finished }, progress }) => {
       const ids = new Set(progress.ready);
-      return finished.tasks.flatMap(({ id, original }) => (ids.has(id) ? `${finished.run} ${original}` : []));
+      // A merge has no work of its own, and often never reaches the user's branch.
+      return finished.tasks.flatMap(({ id, original, isMerge }) =>
+        ids.has(id) && isMerge !== true ? `${finished.run} ${original}` : [],
+      );
     }),
   );
   const isWaiting = (task: TaskOutline): boolean => {
     const { kind, run, original, identity, runId } = task;
     // Another run has done the same task of the same list, and that result has landed.
     if (identity !== null && (landedIn.get(identity) ?? run) !== run) return false;
+    // The task has landed without this resolution.
+    if (task.isMerge && landed.get(run)!.has(original) && !ready.has(`${run} ${original}`)) return false;
     // A fleet tells its own caller about a failure, and delivers the result itself.
     if (kind === 'failed') return runId === undefined && newestRunOf.get(sameTaskKey(task)) === run;
     return kind !== 'ready' || ready.has(`${run} ${original}`);

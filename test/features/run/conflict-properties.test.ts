@@ -118,11 +118,8 @@ class World {
 
     for (const path of FILES) {
       const wanted = Object.keys(this.traits).filter((id) => this.traits[id].paths.includes(path));
-      expect(
-        this.files(this.branch)
-          [path].filter((line) => line in this.traits)
-          .toSorted(),
-      ).toEqual(wanted);
+      const lines = this.files(this.branch)[path].filter((line) => line in this.traits);
+      expect(lines.toSorted((a, b) => a.localeCompare(b))).toEqual(wanted);
     }
     return this;
   }

@@ -41,7 +41,10 @@ export function overlapping(name, files = {}) {
     tasks,
     together: async (scripts, ...flags) => {
       const ids = Object.keys(scripts).map((key) => key.split(',')[0]);
-      const ordered = Object.entries(scripts).map(([key, text], at) => [key, at === 0 ? text : `${after(ids[at - 1])}\n${text}`]);
+      const ordered = Object.entries(scripts).map(([key, text], at) => [
+        key,
+        at === 0 ? text : `${after(ids[at - 1])}\n${String(text)}`,
+      ]);
       const check = flags.includes('--check') ? [] : ['--check', 'node run-tests.cjs'];
       await site.run(Object.fromEntries(ordered), '--max-agents', '8', '--evidence', 'off', ...check, ...flags);
       return tasks();

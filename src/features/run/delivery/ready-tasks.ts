@@ -19,7 +19,12 @@ export interface FinishedWork {
   readonly base: string;
   readonly baseBranch: string | null;
   readonly hasPullRequests: boolean;
-  readonly tasks: readonly { readonly id: string; readonly original: string; readonly commit: string }[];
+  readonly tasks: readonly {
+    readonly id: string;
+    readonly original: string;
+    readonly commit: string;
+    readonly isMerge?: boolean;
+  }[];
   /** The paths that those tasks change, or null if they are not all known. */
   readonly paths: readonly string[] | null;
 }
