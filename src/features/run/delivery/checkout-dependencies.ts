@@ -1,5 +1,5 @@
 /**
- * Gives the checkout of `skein open` the packages that the task's checks had. It uses no network, and runs nothing in the checkout,
+ * Gives the checkout of `skein open` the packages that the task's checks had. It runs nothing in the checkout,
  * whose code nobody has reviewed.
  */
 import { writeFile } from 'node:fs/promises';
@@ -25,12 +25,18 @@ interface Site {
 export type Preparation = Pick<TaskCheckout, 'setup' | 'notes'>;
 
 /** `gitDirectory` is the worktree's own. A failure becomes a note, because the files can be edited in any case. */
-export async function provideCheckout(site: Site, view: RunView, clone: string, gitDirectory: string): Promise<Preparation> {
+export async function provideCheckout(
+  site: Site,
+  view: RunView,
+  { clone, commit, gitDirectory }: Readonly<Record<'clone' | 'commit' | 'gitDirectory', string>>,
+): Promise<Preparation> {
   const { repository, places } = site;
   const { sandbox, passEnv, access, setup } = view.run.spec;
   const commands = setup === null ? [] : [setup];
+  // As for the checks, only dependencies that a person has approved or allowed are downloaded.
+  const online = commit === view.run.tip && view.tasks.some(({ installOnline }) => installOnline === true);
   try {
-    const request = { clone, repository, prepared: places.prepared, sandbox, passEnv, online: false, setup: null };
+    const request = { clone, repository, prepared: places.prepared, sandbox, passEnv, online, setup: null };
     const { env, problem, notes } = await withSandbox(site, view, (exec) =>
       provideDependencies({ ...request, exec, isWorkspace: true, isUnconfined: true }),
     );

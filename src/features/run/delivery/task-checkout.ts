@@ -53,7 +53,9 @@ async function prepare(site: CheckoutSite, view: RunView, path: string, commit: 
   if (last?.commit === commit) return last.result;
   for (const entry of (await git(path, 'ls-files', '-z', '--others', '--directory')).split('\0'))
     if (basename(entry) === 'node_modules') await rm(join(path, entry), { recursive: true, force: true });
-  const result = await (await import('./checkout-dependencies.ts')).provideCheckout(site, view, path, dirname(file));
+  const result = await (
+    await import('./checkout-dependencies.ts')
+  ).provideCheckout(site, view, { clone: path, commit, gitDirectory: dirname(file) });
   // A copied file that this commit does not ignore would be handed in as an edit.
   await git(path, 'clean', '--quiet', '--force', '-d', '--exclude=node_modules');
   await writeAtomic(file, JSON.stringify({ commit, result }));
