@@ -82,7 +82,7 @@ it(
     expect(documented).toMatchObject({ ...confirmed, costUsd: 1 });
     loseRun(documented);
     commit('other.js', 'export const untested = () => 1;\n');
-    commit('README.md', 'Parser\nTheirs\n');
+    commit('README.md', 'The parser\nTheirs\n');
     const merged = await call({ update: true });
     expect(merged).toMatchObject(confirmed);
     expect(merged.description).toMatch(
@@ -132,7 +132,7 @@ it('verifies a follow-up by the test of the first round, and holds a resolution 
   expect(renamed).toMatchObject({ state: 'landed', completion });
   loseRun(renamed);
   expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
-  commit('README.md', 'Parser\nTheirs\n');
+  commit('README.md', 'The parser\nTheirs\n');
   expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
 });
 
