@@ -62,7 +62,10 @@ async function runTasks(program: string, isShared: boolean): Promise<Round> {
     mkdirSync(join(top, 'test'), { recursive: true });
     writeFileSync(join(top, 'package.json'), JSON.stringify({ name: 'parts', type: 'module', scripts: { test: 'node --test' } }));
     writeFileSync(join(top, 'edit.sh'), EDIT);
-    writeFileSync(join(top, 'agent.sh'), `sleep ${AGENT_SECONDS}; sh edit.sh "$1" "${prefix('$1')}"\n`);
+    writeFileSync(
+      join(top, 'agent.sh'),
+      `sleep ${AGENT_SECONDS}; task=$(echo "$1" | head -1); sh edit.sh "$task" "${prefix('$task')}"\n`,
+    );
     writeFileSync(join(top, 'tasks.md'), TASKS.map((task) => `- [ ] ${task} (id: ${task})\n`).join(''));
     execFileSync('sh', ['edit.sh', 'part0'], { cwd: top });
     git(top, 'init', '-b', 'main');

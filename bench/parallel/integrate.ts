@@ -1,7 +1,7 @@
 /** Puts the features of a list on one branch, once with Skein and once with plain `git merge`, and judges both results. */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { singleQuoted } from '../../src/core/kernel/shell-quote.ts';
 import type { RunSummary } from '../../src/surfaces/shared/schema.ts';
@@ -25,8 +25,13 @@ export interface Integration {
 }
 
 const AGENTS = 4;
-/** Some published patches are held for these even when they run alone, and no person is there to approve them. */
-const ALLOWED = ['edited-test'];
+/** These published patches are held even when they run alone, and no person is there to approve them. */
+const ALLOWED: Readonly<Record<string, string>> = {
+  'task1559/feature1': 'removed-test',
+  'task2068/feature5': 'skipped-test',
+  'task2068/feature8': 'check-config',
+  ...Object.fromEntries([1, 2, 3, 5, 7].map((number) => [`task2956/feature${number}`, 'edited-test'])),
+};
 
 /** `resolver` is a shell line that gets Skein's prompt on stdin. If it is null, every call after a feature's first fails. */
 export async function integrate(program: string, list: FeatureList, resolver: string | null): Promise<Integration> {
@@ -64,6 +69,7 @@ async function runSkein(program: string, list: FeatureList, resolver: string | n
         .replaceAll('*', '')
         .replace(/^\w+: /, '')
         .trim(),
+      allow: ALLOWED[`${basename(list.folder)}/${id}`],
       text: lines.join('\n').trim(),
     };
   });
@@ -82,7 +88,6 @@ async function runSkein(program: string, list: FeatureList, resolver: string | n
     ...(tasks.length > AGENTS ? [`--check=sh ${singleQuoted(barrier)}`] : []),
     `--max-agents=${AGENTS}`,
     ...(resolver === null ? ['--max-attempts=1'] : []),
-    ...ALLOWED.map((kind) => `--allow=${kind}`),
     '--no-sandbox',
     '--evidence=off', // line coverage decides nothing
   ];
