@@ -37,6 +37,7 @@ describe('the demo scripts, with an empty HOME', () => {
     expect(status, stdout + stderr).toBe(0);
     expect(stdout).toContain('Success: all 3 tasks are on the branch skein/1.');
     expect(stdout).toContain('Result: 3 tasks took 5 attempts, 1.67 times the minimum, and 2 flawed changes were stopped.');
+    expect(stdout).toContain('# Unreleased\n\n- Accept a string as `url.query`.\n- Run the tests in CI.\n');
     const stable = (text: string) => text.replaceAll(/\b[\da-f]{9}\b/g, 'COMMIT');
     const sample = blockOf(blocksOf('README.md'), { language: 'text' }).text.split('\n');
     expect(stable(stdout).split('\n')).toEqual(expect.arrayContaining(sample.filter((line) => line !== '...').map(stable)));
@@ -44,6 +45,7 @@ describe('the demo scripts, with an empty HOME', () => {
     const changed = execFileSync('git', ['diff', '--name-only', 'main', 'skein/1'], { cwd: top, encoding: 'utf8' });
     expect(changed.trim().split('\n')).toEqual([
       '.github/workflows/test.yml',
+      'CHANGELOG.md',
       'lib/parse-url.js',
       'lib/response.js',
       'test/set-timeout.test.js',

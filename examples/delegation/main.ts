@@ -3,6 +3,7 @@
  * scripted. The commands, the repository, the bugs and the tests are real. Arguments go to `skein run`: `npm start -- --no-sandbox`.
  */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { main, processSurface, type Terminal } from 'skein/cli';
 import { makeDemonstration } from './repository.ts';
 
@@ -11,6 +12,7 @@ interface Summary {
   readonly tasks?: readonly {
     readonly id: string;
     readonly state: string;
+    readonly combined?: readonly string[];
     readonly evidence?: { readonly label: string };
     readonly attempts: readonly { readonly outcome: string; readonly role?: string }[];
   }[];
@@ -64,6 +66,12 @@ assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);
 const tasks = await recordedTasks();
 assert.deepEqual(outcomes(tasks), { ...fixes, ci: 'nothing, landed' });
+assert.deepEqual(
+  tasks.flatMap(({ combined }) => combined ?? []),
+  ['CHANGELOG.md'],
+);
+console.log('\n$ git show skein/1:CHANGELOG.md');
+process.stdout.write(execFileSync('git', ['show', 'skein/1:CHANGELOG.md'], { cwd: top }));
 assert.equal(await skein('verify', '1'), 0);
 
 const changes = tasks.flatMap(({ attempts }) => attempts).filter(({ role }) => role !== 'reproduction');
@@ -75,6 +83,8 @@ Success: all ${tasks.length} tasks are on the branch skein/1.
     The reproduction caught that, and the agent completed the fix.
   - One wrong fix broke existing tests and was rejected; the agent retried with the error.
   - One change to CI was held until it was approved.
+  - Two tasks added a line at the same place in CHANGELOG.md, which git cannot merge.
+    Skein kept both lines and ran the checks again, with no further agent call.
 
 Report:   ${top}/.skein/runs/1/report.html
 Commits:  git -C ${top} log --stat main..skein/1

@@ -39,6 +39,7 @@ export function makeDemonstration(tasks: string): string {
   });
   writeFileSync(join(top, 'skein.yaml'), `checks:\n  - ${check}\nagents:\n${agents.join('')}`);
   cpSync(join(here, tasks), join(top, 'tasks.md'));
+  writeFileSync(join(top, 'CHANGELOG.md'), '# Unreleased\n\n');
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');
   const git = (...args: string[]): void => void execFileSync('git', args, { cwd: top, stdio: 'ignore' });
   git('init', '-b', 'main');

@@ -1,9 +1,9 @@
 /**
  * The demo's agent. It stands in for a coding agent and replays fixed edits, so the demo needs no model. Both bugs are in the
  * published light-my-request 6.8.1. Both first attempts are flawed on purpose: `query` breaks existing tests, and
- * `timeout` passes them all but is incomplete.
+ * `timeout` passes them all but is incomplete. `query` and `ci` add a line at the same place in the changelog.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { addTest, edit, task } from './edit.ts';
 
 const SET_TIMEOUT = 'Response.prototype.setTimeout = function (msecs, callback) {\n';
@@ -36,7 +36,9 @@ if (task.id === 'timeout' && task.failures.length === 0) {
     const merged = Object.assign({}, isString ? {} : url.query, query)
 `,
   );
+  appendFileSync('CHANGELOG.md', '- Accept a string as `url.query`.\n');
 } else if (task.id === 'ci') {
+  appendFileSync('CHANGELOG.md', '- Run the tests in CI.\n');
   mkdirSync('.github/workflows', { recursive: true });
   writeFileSync(
     '.github/workflows/test.yml',
