@@ -58,27 +58,27 @@ withGitea('with Gitea, only required checks are awaited, and a failure of the ba
 
 withGitea('with Gitea, a resolved conflict is merged after the repository has changed to rebasing', async () => {
   using site = await watched('rebasing', 'merge: approved', '', {
-    'agent.sh': 'echo "turn $(wc -l < file-a.txt)" > next; mv next file-a.txt\n',
-    'file-a.txt': '',
+    'agent.sh': 'echo "turn $(wc -l < file-a.ini)" > next; mv next file-a.ini\n',
+    'file-a.ini': '',
   });
   const { repository, maintainer } = site;
   const { ticket, number, forge, head, awaits, pushToMain } = await inReview(site);
   const first = await head();
-  const base = await pushToMain('file-a.txt');
+  const base = await pushToMain('file-a.ini');
   await expect.poll(head, RARELY).not.toBe(first);
   await awaits('an approving review');
-  const resolved = await site.file(ticket, 'file-a.txt');
+  const resolved = await site.file(ticket, 'file-a.ini');
   // The default style stays one that is no longer allowed.
   await maintainer.api('PATCH', repository.path, {
     has_pull_requests: true,
     allow_merge_commits: false,
     allow_squash_merge: false,
   });
-  await expect.poll(async () => forge.merge(number, await head()), RARELY).toContain('Merge conflict in file-a.txt');
+  await expect.poll(async () => forge.merge(number, await head()), RARELY).toContain('Merge conflict in file-a.ini');
 
   await repository.review(maintainer, number, 'APPROVED', '');
   await site.reaches(ticket, 'merged');
   const [merged] = await maintainer.api('GET', `${repository.path}/commits?sha=main&limit=1`);
-  const { content } = await maintainer.api('GET', `${repository.path}/contents/file-a.txt`);
+  const { content } = await maintainer.api('GET', `${repository.path}/contents/file-a.ini`);
   expect([merged.parents.map(({ sha }) => sha), atob(content)]).toEqual([[base], resolved]);
 });

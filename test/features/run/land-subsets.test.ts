@@ -122,3 +122,17 @@ it('starts an agent for a plan only if that plan included the resolution', TIMEO
   expect(await typed('land', '--plan', plan)).toMatchObject({ code: 0 });
   expect(show('HEAD:lib.js')).toMatch(/mine.*\n.*'a'/);
 });
+
+it.each([
+  ['keeps both sides of verified code', 'b', []],
+  ['goes to the agent if a test is shadowed', 'a', ['merge']],
+])("a merge of another run's work %s", TIMEOUT, async (_, name, wanted) => {
+  const { top, together, calls } = overlapping(`merged-${name}`);
+  await together({ a: tested('a') });
+  await together({ b: tested('b', name) });
+  calls();
+  const runs = (await openRuns(top)).value;
+  const { tasks } = await (await runs.merge('1', 'skein/2')).value.resumed.ended;
+  expect(calls()).toEqual(wanted);
+  expect(tasks[1].attempts[0].outcome).toBe(wanted.length === 0 ? 'landed' : 'conflict');
+});
