@@ -45,7 +45,7 @@ export function describeRounds(title: string, rounds: readonly Round[], notes: r
     ...notes,
     ...rounds.slice(Math.max(0, measuredSince)).flatMap(({ evidence }) => reviewerLines(evidence)),
     ...(later.length > 0 && last?.evidence?.label === 'confirmed'
-      ? ['The independent tests cover the original request, not what was asked for later']
+      ? ['The independent tests cover the original request, and may not cover what was asked for later']
       : []),
     ...(later.length === 0 && first?.files ? [first.files] : []),
   ];

@@ -30,7 +30,8 @@ export function assessActivity(
       // If regeneration fails, the change is assessed without it. The landing queue reports that failure.
       const composed = composition && (await table['work.compose']({ ...composition, repository: payload.repository }, io));
       const checked = composed?.ok === true ? { commit: composed.commit, tree: composed.tree } : { tree: own.tree };
-      return table['work.check']({ ...payload, ...checked }, io);
+      const { supersedes } = composition ?? {};
+      return table['work.check']({ ...payload, ...checked, ...(supersedes && { supersedes }) }, io);
     };
     const result = await check(compose);
     if (result.violations.length > 0 && withoutOlderTests !== undefined) {

@@ -336,6 +336,10 @@ describe('a run with evidence settings', () => {
     }
   });
 
+  it('lands no early candidate that missed a reply which only the author of the reproduction has read', () => {
+    expectInvariants(new World('rough 1356', false).run());
+  });
+
   it('keeps its rules through interruptions, restarts, replies and reviews', () => {
     let revisions = 0;
     for (let seed = 0; seed < SEEDS; seed += 1) {

@@ -1,4 +1,5 @@
 /** A person's reply amends the task: its reproduction and its claims follow. */
+import { writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { skein } from '../process.ts';
 import { git } from '../repositories.ts';
@@ -19,7 +20,7 @@ async function started(fixes, tests, { flags = [], claims = '**' } = {}) {
   const options = ['--agent', fixer.command, '--no-sandbox', '--max-agents=1', '--evidence=off', ...reproduce, ...flags];
   const task = await command('run', '-m', `${TASK} (id: blank, claims: ${claims})`, ...options);
   const reply = (text = 'Use minus one') => command('reply', 'blank', '-m', text);
-  return { task, fixer, author, command, reply, committed: (path) => git(top, 'show', `skein/1:${path}`) };
+  return { top, task, fixer, author, command, reply, committed: (path) => git(top, 'show', `skein/1:${path}`) };
 }
 const outcomes = ({ attempts }) => attempts.toSorted((a, b) => a.fence - b.fence).map(({ outcome }) => outcome);
 const CONFIRMED = { state: 'landed', evidence: { label: 'confirmed' } };
@@ -79,6 +80,17 @@ describe('a reproduction that is older than a reply', SLOW, () => {
     expect(committed('blank-2.test.js')).toContain('spaces are -1');
     expect(await reply('Add a README')).toMatchObject(CONFIRMED);
     expect(author.prompts()).toHaveLength(2);
+  });
+
+  it('is not missed as a lost test when the follow-up meets another change', async () => {
+    // While the author works, someone else commits to the same file on the run's branch.
+    const meanwhile = `(cd "$(cat "$0.top")" && git clone -q -b skein/1 . ../other && cd ../other && echo Theirs > NOTES.md &&
+git add -A && git -c user.name=T -c user.email=t@example.com commit -qm Notes && git push -q origin skein/1)\n`;
+    const fixes = [FIX, `${minusOne(FIX)}echo Ours > NOTES.md`];
+    const { top, author, reply, committed } = await started(fixes, [REPRODUCTION, meanwhile + REVISED]);
+    writeFileSync(`${author.command}.top`, top);
+    expect(await reply()).toMatchObject(CONFIRMED);
+    expect(committed('NOTES.md')).toBe('Theirs\nOurs');
   });
 
   it('excuses no edit of another test', async () => {

@@ -246,7 +246,7 @@ export class Attempts {
     this.#state.perform(
       {
         // Earlier changes that could still be chosen have not seen a reply that this attempt reads.
-        ...withRepliesRead(unreadReplies(task).length > 0 ? withoutContenders(task) : task),
+        ...withRepliesRead(task.hasNewReply === true || unreadReplies(task).length > 0 ? withoutContenders(task) : task),
         state: 'working',
         workspace: payload.workspace,
         session: payload.session,

@@ -1,14 +1,14 @@
 /** Extends `work.check` for a commit in which two changes met: the tests of each side must be seen to pass on it. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
-import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
 import type { WorkTable } from '../../activity-options.ts';
-import { type Checks, readVerdicts, runChecks, type Verdict } from '../../checks/io/index.ts';
+import { type Checks, readVerdicts, runChecks, TreeEditor, type Verdict } from '../../checks/io/index.ts';
 import { VIOLATIONS_MAX } from '../../core/actor/bounds.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
+import { removeReproduction } from '../../verdict/reproduction/reproduction-tree.ts';
 import { findLostTests, type LostTests } from '../core/combinations.ts';
 
 type Check = WorkTable['work.check'];
@@ -50,10 +50,11 @@ async function compareSides(
   checked: work.CheckResult,
   io: ActivityIo,
 ): Promise<LostTests[]> {
-  const others = await readVerdicts(io.blobs, payload.baseline);
+  const { supersedes, single } = payload;
+  const baseline = await readVerdicts(io.blobs, payload.baseline);
   const all = await readVerdicts(io.blobs, checked.blob);
   const results = all.filter(
-    ({ check, tests, counts }) => (tests ?? counts) !== null && others.some((other) => other.check === check),
+    ({ check, tests, counts }) => (tests ?? counts) !== null && baseline.some((other) => other.check === check),
   );
   if (results.length === 0) return [];
 
@@ -65,11 +66,17 @@ async function compareSides(
     unstable: payload.unstable,
   };
   const verdictsAt = async (commit: string): Promise<Verdict[]> => {
-    const { tree } = await readCommit(io, commit, await runtimeGit(io, checks.options.places, payload));
+    const { places } = checks.options;
+    const site = { io, options: await runtimeGit(io, places, payload), trees: await TreeEditor.open(io, places, payload) };
+    const whole = await site.trees.readTreeId(commit);
+    // A reproduction that was revised after a reply is no longer a test of either side.
+    const tree = supersedes === undefined ? whole : await removeReproduction(site, whole, supersedes);
     const measured = await runChecks(checks, { ...payload, tree }, request, io);
     return measured.problem === null ? measured.results.map(({ verdict }) => verdict) : [];
   };
-  const bases = sides.baseline === undefined ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
+  const others = supersedes && single ? await verdictsAt(single.parent) : baseline;
+  const bases =
+    sides.baseline === undefined || supersedes ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
   const owns = await verdictsAt(sides.change);
 
   return results.flatMap((result) => {
