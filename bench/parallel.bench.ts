@@ -19,6 +19,8 @@ import { type Branch, integrate, type Integration } from './parallel/integrate.t
 
 const SEED = 'bench/parallel';
 const PAIRS = 60;
+/** Some lists' tests mostly sleep. */
+const PAIRS_PER_CORE = 3;
 /** A third list is drawn. */
 const FIXED_LISTS = new Set(['task2956', 'task1465']);
 
@@ -60,7 +62,7 @@ export default async function parallelBench(): Promise<readonly Measurement[]> {
     return results;
   };
   return [
-    ...(pairs.length === 0 ? [] : measurePairs(await integrateAll(pairs, null, availableParallelism()))),
+    ...(pairs.length === 0 ? [] : measurePairs(await integrateAll(pairs, null, PAIRS_PER_CORE * availableParallelism()))),
     // A list mostly waits for the model, so all run at once.
     ...(lists.length === 0 ? [] : measureLists(await integrateAll(lists, resolver ?? null, lists.length))),
   ];

@@ -3320,6 +3320,7 @@ export interface components {
             /** @description The evidence for each of `tasks` */
             readonly changes: readonly {
                 readonly task: string;
+                readonly follows?: string;
                 readonly title: string;
                 readonly label: ("confirmed" | "verified" | "unverified") | null;
                 /** @description The gaps in its evidence, such as code that no test checks */

@@ -1,8 +1,7 @@
 /** A task's latest change as the fleet stores it, so that a person can review it on a machine that does not have the run. */
 import type { work } from '../../core/contracts/index.ts';
 import { spellOut } from '../../core/structures/index.ts';
-import { allPatches, type ChangedFile, changedFiles, type FilePatch, type RunView } from '../../features/run/index.ts';
-import { reproductionPaths, taskContent } from '../../features/run/verdict/evidence-display.ts';
+import { type ChangedFile, changeParts, type FilePatch, readTaskChange, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;
@@ -20,41 +19,34 @@ export interface StoredChange {
 }
 
 /**
- * Reads a run's change that is held for review, or else its latest change that is not a merge. Patches beyond `CHARS_MAX` are
- * omitted.
+ * Reads the change of all of a run's rounds, up to the one that is held for review, or else the latest that is not a merge. Patches
+ * beyond `CHARS_MAX` are omitted.
  */
-export async function readChange(repository: string, { tasks }: RunView): Promise<StoredChange | undefined> {
+export async function readChange(repository: string, { run, tasks }: RunView): Promise<StoredChange | undefined> {
   const held = tasks.findLast(({ state }) => state === 'held');
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
   const attempt = attempts.findLast(({ change }) => change !== null);
   if (attempt === undefined) return undefined;
-  const owner = tasks.find((task) => task.attempts.includes(attempt))!;
-  const content = attempt.outcome === owner.state ? taskContent(owner) : null;
-  const shown = content?.commit ?? attempt.change!;
-  const tests = new Set(content === null ? [] : reproductionPaths(owner));
-  const summary = {
-    commit: attempt.change!,
-    attempt: attempt.fence,
-    reasons: held?.needsReview ?? [],
-    filesTotal: (content ?? attempt).filesTotal,
-  };
-  const listed = await changedFiles(repository, shown);
-  let charsLeft = CHARS_MAX - JSON.stringify(listed).length;
-  if (!listed.ok || charsLeft < 0) return { ...summary, files: null };
-  const patches = (await allPatches(repository, shown, listed.value)) ?? [];
+  const rounds = tasks.slice(0, tasks.findIndex((task) => task.attempts.includes(attempt)) + 1);
+  const change = await readTaskChange(repository, run.spec.run, changeParts(rounds, attempt));
+  const summary = { commit: attempt.change!, attempt: attempt.fence, reasons: held?.needsReview ?? [] };
+  if (!change.ok) return { ...summary, filesTotal: attempt.filesTotal, files: null };
+
+  const { files } = change.value;
+  let charsLeft = CHARS_MAX - JSON.stringify(files.map(({ diff: _diff, ...file }) => file)).length;
+  if (charsLeft < 0) return { ...summary, filesTotal: files.length, files: null };
   // Keep the smallest patches first, so that a lock file does not displace the code.
-  const keptPatches = new Map(
-    [...patches.entries()]
-      .toSorted(([, a], [, b]) => a.length - b.length)
-      .filter(([, patch]) => (charsLeft -= patch.length) >= 0),
-  );
+  const length = (diff: FilePatch): number => ('patch' in diff ? diff.patch.length : 0);
+  const diffs = files.map(({ diff }) => diff).toSorted((a, b) => length(a) - length(b));
+  const kept = new Set(diffs.filter((diff) => (charsLeft -= length(diff)) >= 0));
   const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
   return {
     ...summary,
-    files: listed.value.map((file, i) => ({
+    filesTotal: files.length,
+    files: files.map(({ isReproduction, diff, ...file }) => ({
       ...file,
-      ...(tests.has(file.path) && { isReproduction: true }),
-      diff: keptPatches.has(i) ? { patch: keptPatches.get(i)! } : { omitted },
+      ...(isReproduction && { isReproduction }),
+      diff: kept.has(diff) ? diff : { omitted },
     })),
   };
 }

@@ -26,6 +26,22 @@ describe('insertions at the same place', TIMEOUT, () => {
     expect(prompt()).toContain('- "Task a');
   });
 
+  it.each([
+    ['a new field', (id) => `exports.${id} = { on: true };`, (id) => `lib.${id}.on`, 0],
+    [
+      'only that a new function exists',
+      (id) => `exports.${id} = function ${id}() { return 1 + 1; };`,
+      (id) => `lib.${id}() || true`,
+      1,
+    ],
+  ])('are judged by tests of %s', async (_, code, test, wanted) => {
+    const { together, resolutions } = overlapping(`new-name-${wanted}`);
+    const body = (id) => `const expected = true; try { return Boolean(${test(id)}) === expected; } catch { return false; }`;
+    const feature = (id) => `echo "${code(id)}" >> lib.js; echo "tests.${id} = () => { ${body(id)} };" >> test/all.js`;
+    await together({ a: feature('apples'), b: feature('pears') });
+    expect(resolutions()).toBe(wanted);
+  });
+
   it('do not land while one test shadows another', async () => {
     const { together, prompt } = overlapping('shadowed');
     const { b } = await together({ a: tested('a', 'works'), b: tested('b', 'works') });
@@ -66,11 +82,33 @@ describe('a resolution', TIMEOUT, () => {
     expect(b.detail).toContain('this test of the other change no longer passes');
   });
 
+  it('is held if its own test passes only because it was rewritten', async () => {
+    const { together, script } = overlapping('rewritten-test');
+    script('merge', `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}' $f | sed "s/'b'/'B'/" > t; mv t $f; done`);
+    const { b } = await together({ a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` });
+    expect(b).toMatchObject({ state: 'held', detail: 'edited-test: b: it fails as it was written before the conflict' });
+  });
+
   it('that drops the other side is held', async () => {
     const { together, script } = overlapping('dropped-side');
     script('merge', 'echo b > setting');
     const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' });
     expect(b).toMatchObject({ state: 'held', detail: expect.stringContaining('drops that of the other change') });
+  });
+
+  it('may choose one side of one conflict in code if both sides have tests', async () => {
+    const { together, script } = overlapping('chosen-wording', { 'lib.js': '// Names\nexports.names = [];\n\n// Features\n' });
+    const feature = (id) => `sed '1s/$/, says ${id}/' lib.js > t; mv t lib.js; ${tested(id)}`;
+    script('merge', `for f in lib.js test/all.js; do grep -v '^[<=>]\\{7\\}\\|says a' $f > t; mv t $f; done`);
+    expect(outcomes((await together({ a: feature('a'), b: feature('b') })).b)).toEqual(['conflict', 'landed']);
+  });
+
+  it('is discarded if a script overwrites the markers and repeats its other edits', async () => {
+    const { together, script, show } = overlapping('generator');
+    const generate = (id) => `touch ${id}.part; ls *.part > setting; ${entry(id)}`;
+    script('merge', generate('b'));
+    await together({ a: generate('a'), b: generate('b') }, '--max-attempts', '1');
+    expect(show('skein/1:CHANGES.md')).toBe('# Changes\n- a\n- b');
   });
 
   it('gives way to a fresh start if the command is a codemod, and doubles nothing', async () => {

@@ -37,6 +37,33 @@ describe('landing without an agent', TIMEOUT, () => {
     expect(show('HEAD:setting')).toBe('b');
   });
 
+  it('does not undo what a resolution changed in another file', async () => {
+    const { together, typed, script } = overlapping('repaired-too');
+    script('merge', 'echo a and b > setting; echo safe > mode');
+    await together({ a: 'echo a > setting', b: 'echo b > setting; echo risky > mode' });
+    expect(await typed('land', 'b', '--no-resolve')).toMatchObject({ code: 1 });
+  });
+
+  it("gives a file the run's order once all of its tasks have landed", async () => {
+    const { run, typed, show } = overlapping('run-order');
+    await run({ a: `echo '## Next' >> CHANGES.md; ${entry('a')}`, 'b, needs: a': entry('b') });
+    await typed('land', '1', 'b');
+    await typed('land', '1', 'a');
+    expect(show('HEAD:CHANGES.md')).toBe('# Changes\n## Next\n- a\n- b');
+  });
+
+  it('brings no edited line of a left-out task through the union driver', async () => {
+    const { run, typed } = overlapping('edited-union', { '.gitattributes': 'CHANGES.md merge=union\n' });
+    await run({ a: entry('a'), 'b, needs: a': `printf '# Changes\\n- a.\\n- b.\\n' > CHANGES.md` });
+    expect(await typed('land', '1', 'b', '--no-resolve')).toMatchObject({ code: 1, details: ['CHANGES.md'] });
+  });
+
+  it('skips a configured check that the run replaced because it cannot run here', async () => {
+    const { run, typed } = overlapping('replaced-check', { 'skein.yaml': 'checks: [no-such-program]' });
+    await run({ a: entry('a') });
+    expect(await typed('land')).toMatchObject({ code: 0 });
+  });
+
   it('recognizes a squashed task whose line was edited later', async () => {
     const { top, run, typed } = overlapping('squashed');
     await run({ a: entry('a') });
@@ -68,7 +95,11 @@ describe('landing without an agent', TIMEOUT, () => {
 describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
   async function stacked(name) {
     const site = overlapping(name);
-    await site.run({ a: `printf 'a\\nonly a\\n' > setting`, 'b, needs: a': `printf 'a and b\\nonly a\\n' > setting` });
+    await site.run(
+      { a: `printf 'a\\nonly a\\n' > setting`, 'b, needs: a': `printf 'a and b\\nonly a\\n' > setting` },
+      '--check',
+      'grep -q good val*',
+    );
     site.calls();
     return site;
   }
@@ -101,6 +132,17 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     commit(top, { other: '' });
     expect(await typed('land', '1', 'b')).toMatchObject({ code: 0 });
     expect(resolutions()).toBe(1);
+  });
+
+  it('keeps what a reply added to its resolution when the whole run lands', async () => {
+    const { typed, script, reply, show } = await stacked('amended');
+    script('merge', 'echo b > setting; echo bad > value');
+    await typed('land', '1', 'b');
+    script('merge', 'echo b > setting; echo good > value; echo asked > extra');
+    await reply('b', 'true');
+    script('merge', `printf 'a and b\\nonly a\\n' > setting`);
+    expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
+    expect(show('HEAD:extra')).toBe('asked');
   });
 
   it('leaves the list if its resolution failed and the whole run lands instead', async () => {

@@ -57,7 +57,8 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.see('ready', '.page-head');
     await ui.until(async () => expect((await api.request('GET', '/runs/1')).body.phase).toBe('finished'));
     await ui.press('Land…');
-    await ui.see('blank.2', '.land-changes');
+    await ui.see('blank', '.land-changes');
+    expect(await ui.page.locator('.land-changes > li').count()).toBe(1);
     await ui.press('Land');
     await ui.see('landed', '.page-head');
     expect(readFileSync(join(project.top, 'README.md'), 'utf8')).toContain(`(${loser.agent})`);

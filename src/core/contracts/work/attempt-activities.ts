@@ -226,8 +226,8 @@ export interface TakePayload {
   readonly derived?: readonly string[];
   /** Set if the change resolves the merge of `commit` into `onto`. */
   readonly merge?: { readonly commit: string; readonly onto: string; readonly attributes?: string; readonly combines?: Combines };
-  /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. */
-  readonly resolves?: Carry & { readonly change: string };
+  /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. `isTested` if both sides have tests. */
+  readonly resolves?: Carry & { readonly change: string; readonly isTested?: boolean };
   /** An earlier change of the task that a person approved. */
   readonly approved?: string;
   /**
@@ -264,7 +264,7 @@ export interface TakeResult {
   readonly reproduction?: Reproduction;
   /** Set instead if its author states that there is nothing to reproduce. */
   readonly noReproduction?: NoReproduction;
-  /** Set if every file that was given conflict markers still has them. */
+  /** Set if every file that was given conflict markers still has them, or if the agent made its earlier edits a second time. */
   readonly isUnresolved?: true;
   /** If the payload has `approved`, how the added and removed lines differ from those of that change. */
   readonly unapproved?: readonly string[];

@@ -251,6 +251,11 @@ export interface CheckResult {
    * most 10.
    */
   readonly newTests?: readonly string[];
+  /**
+   * Set if one of those ran and failed without the change, but through a new name that cannot be emptied, such as a parameter.
+   * That earns no label, but shows whether the change survives a merge.
+   */
+  readonly failsWithout?: true;
   /** Set if the payload has `evidence`, and there are no violations. */
   readonly measured?: Measurements;
   /** Set if no check reports any of the payload's `addedTests`. */

@@ -367,7 +367,7 @@ export interface LandingEntry {
   /** The results of the entry's checks, other than `violations`. */
   readonly found?: Pick<
     CheckResult,
-    'review' | 'untested' | 'verifiedBy' | 'newTests' | 'measured' | 'flaky' | 'next' | 'omitsTests'
+    'review' | 'untested' | 'verifiedBy' | 'newTests' | 'failsWithout' | 'measured' | 'flaky' | 'next' | 'omitsTests'
   >;
 }
 
@@ -456,6 +456,8 @@ export interface TaskRecord {
   readonly verifiedBy?: readonly string[];
   /** For a landed task that is not verified, the tests that pass with its change but were not shown to fail without it. */
   readonly newTests?: readonly string[];
+  /** See `CheckResult`. */
+  readonly failsWithout?: true;
   /** The evidence for a landed or held change. Absent if an earlier release checked it. */
   readonly evidence?: Evidence;
   /** For a landed task, the derived files that were regenerated in its commit. */

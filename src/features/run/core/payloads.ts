@@ -15,7 +15,7 @@ import {
 } from '../agents/core/revisions.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
-import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
+import { areBothSidesTested, canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
 import { queuedAttempt, lastAttempt } from './records.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
@@ -173,7 +173,10 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     checks: run.spec.checks,
     guards: guardChecks(earlier).map(({ command }) => command),
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
-    ...(conflict && resolves !== undefined && { resolves: { ...carrySettings(run, task), change: conflict.change } }),
+    ...(conflict &&
+      resolves !== undefined && {
+        resolves: { ...carrySettings(run, task), change: conflict.change, isTested: areBothSidesTested(tasks, task) },
+      }),
     ...(conflict?.approved && role === undefined && { approved: conflict.approved.change }),
     ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
     ...(merge?.prepared === undefined || isPick(task)

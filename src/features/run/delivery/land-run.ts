@@ -28,7 +28,7 @@ import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
-import { isPick } from './core/merges.ts';
+import { amendingPicks, isPick } from './core/merges.ts';
 import { recheck, runHaltScopes } from './recheck.ts';
 import { findTasksOn } from './task-places.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -158,7 +158,13 @@ class Lander {
         presence === 'reverted' ? [] : task,
       );
     return {
-      plan: await this.#unlessHalted(planLand(io, repository, run, this.#named, placement.rebase, findSquashed)),
+      plan: await this.#unlessHalted(
+        planLand(io, repository, run, this.#named, {
+          rebase: placement.rebase,
+          amended: amendingPicks(this.#view.tasks),
+          findSquashed,
+        }),
+      ),
       placement,
     };
   }

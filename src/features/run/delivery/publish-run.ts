@@ -5,6 +5,7 @@ import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repo
 import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
+import { amendingPicks } from './core/merges.ts';
 import { findRunPullRequest } from './deliveries.ts';
 import type { LandSite } from './land-site.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassword } from './pull-request-service.ts';
@@ -28,6 +29,8 @@ export function publishRun(
     const retryCommand = formatRetryCommand([run], options);
     if ((await undismissedTasks(site.repository, view)) !== null)
       throw failure('refused', `${branch} also has the commits of dismissed tasks`, `skein pr ${run} --each, or name the tasks`);
+    if (amendingPicks(view.tasks).size > 0)
+      throw failure('refused', `${branch} lacks what a reply changed in the resolution of a conflict`, `skein pr ${run} --each`);
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';

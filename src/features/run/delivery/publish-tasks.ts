@@ -27,6 +27,7 @@ import { copyForPush } from './commit-copies.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
 import { findChangingTasks } from './conflicts/other-changes.ts';
 import type { LandSite } from './land-site.ts';
+import { amendingPicks } from './core/merges.ts';
 import { recheck } from './recheck.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
@@ -373,6 +374,7 @@ class TaskPublisher {
       leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: placement.rebase,
+      amended: amendingPicks(this.#view.tasks),
     });
     // Without new work, a base is merged in only if it conflicts with the branch, or after a squash merge.
     const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));

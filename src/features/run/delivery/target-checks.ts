@@ -24,9 +24,12 @@ export async function addedChecks(
   const without = (checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] =>
     checks.filter(({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory));
   let added = without((await detectChecks(repository, tree, checksConfig(configured), path)).checks, spec.checks);
-  if (configured === null && added.length > 0) {
-    added = without(added, (await detectChecks(repository, await readTree(io, repository, spec.base), {}, path)).checks);
-  }
+  if (added.length === 0) return [];
+
+  const base = await readTree(io, repository, spec.base);
+  if (configured === null) added = without(added, (await detectChecks(repository, base, {}, path)).checks);
+  // The run may have replaced these checks because they cannot work on this machine.
+  else if ((await base.readFile('skein.yaml')) === text) added = added.map((check) => ({ ...check, optional: true }));
   // Verdicts are compared by the check's name.
   return added.map((check) =>
     spec.checks.some(({ name }) => name === check.name) ? { ...check, name: `${check.name} (current)` } : check,

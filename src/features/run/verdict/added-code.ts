@@ -88,6 +88,10 @@ export class AddedCode {
     return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
   }
 
+  get hasAssertion(): boolean {
+    return this.#tests.some(({ after }) => ASSERTION.test(after));
+  }
+
   /** Whether the added test lines contain this text. */
   addsToTests(text: string): boolean {
     return this.#tests.some((source) => addedLines(source).includes(text));

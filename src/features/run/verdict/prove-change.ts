@@ -47,13 +47,15 @@ const ROUNDS_WITHOUT_CODE = 4;
 const WHOLE_CHECK = '';
 
 /** `verifiedBy` lists the tests and checks that prove the change. If there are none, `newTests` lists the unproven tests. */
-export type Evidence = Pick<Examined, 'verifiedBy' | 'isByAuthor' | 'newTests' | 'checkNotes'>;
+export type Evidence = Pick<Examined, 'verifiedBy' | 'isByAuthor' | 'newTests' | 'failsWithout' | 'checkNotes'>;
 
 export class Proof {
   readonly #runs: TrialRuns;
   readonly #change: () => Promise<Change>;
   /** The unproven tests of each check: those that pass with the change, but gave no meaningful result without it. */
   readonly #unproven = new Map<string, Set<string>>();
+  /** The checks in which an unproven test ran and failed without the change, and was not seen to pass on emptied code. */
+  readonly #failedByName = new Set<string>();
   #checkNotes: Readonly<Record<string, string>> = {};
   #added: Promise<AddedCode> | null = null;
   /** Set once the changed tests have run on the old code. */
@@ -81,7 +83,7 @@ export class Proof {
       if (verifiedBy.length > 0) return { verifiedBy, isByAuthor: step !== steps[0] && !isTaskCheck, newTests: [] };
     }
     const newTests = [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests]));
-    return { verifiedBy: [], newTests, checkNotes: this.#checkNotes };
+    return { verifiedBy: [], newTests, failsWithout: this.#failedByName.size > 0, checkNotes: this.#checkNotes };
   }
 
   /** Finds tests that failed in the baseline and now pass. If the change edited a test, its previous version must pass too. */
@@ -248,6 +250,7 @@ export class Proof {
     if (failed.length > 0 && (await this.#isGenuineFailure(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
     const isRepaired = old.status !== 'green' && now.status === 'green';
     const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE_CHECK] : [];
+    if (failed.some((test) => test !== WHOLE_CHECK)) this.#failedByName.add(now.check);
     this.#recordUnproven(now.check, [...failed, ...wanted(absent)]);
     return [];
   }
@@ -294,6 +297,7 @@ export class Proof {
   async #findFailuresOnEmptiedCode(): Promise<string[]> {
     if (this.#unproven.size === 0) return [];
     const added = await this.#addedCode();
+    if (!added.hasAssertion) this.#failedByName.clear();
     const { taskChecks } = this.#runs.accepted;
     const proved = (emptied: Verdict): string[] =>
       this.#failures(emptied, this.#currentVerdict(emptied.check)).filter((test) => this.#unproven.get(emptied.check)!.has(test));
@@ -306,6 +310,7 @@ export class Proof {
     this.#checkNotes = notes;
     const found: string[] = [];
     for (const emptied of verdicts) {
+      this.#failedByName.delete(emptied.check);
       const tests = proved(emptied);
       const isTaskCheck = taskChecks.some(({ check }) => check === emptied.check);
       if (tests.includes(WHOLE_CHECK)) {

@@ -10,7 +10,7 @@ import { derivedCommitMatcher, RunHistory } from './landed.ts';
 import { mergeBase } from './merge-commits.ts';
 import { runBranchRef } from './names.ts';
 import { inspectMove, overlapping } from './obstacles.ts';
-import { type Blocked, type LandedCommit, type Rebase, Transplant } from './transplant.ts';
+import { type Blocked, type LandedCommit, Transplant, type TransplantPlan } from './transplant.ts';
 
 /** What is to land where, which is known even if it conflicts. */
 export interface LandOutline {
@@ -52,6 +52,10 @@ export interface LandRefusal {
   readonly conflict?: LandOutline & Pick<Blocked, 'pick' | 'rejection'>;
 }
 
+interface LandRules extends Pick<TransplantPlan, 'rebase' | 'amended'> {
+  readonly findSquashed?: (head: string) => Promise<readonly string[]>;
+}
+
 const PATHS_MAX = 20;
 const refuse = (reason: LandRefusal['reason'], message: string, todo: string, paths: readonly string[] = []): LandRefusal => ({
   ok: false,
@@ -90,8 +94,7 @@ export async function planLand(
   top: string,
   run: string,
   tasks?: readonly string[],
-  rebase?: Rebase,
-  findSquashed?: (head: string) => Promise<readonly string[]>,
+  { rebase, amended, findSquashed }: LandRules = {},
 ): Promise<LandPlan | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const history = await RunHistory.read(io, top, run);
@@ -129,7 +132,7 @@ export async function planLand(
   const leftOut = landings.filter((landing) => !isSelected(landing.task) && !isOnBranch(landing));
   // The user's HEAD, or null if it shares no history with the run.
   const upstream = (await mergeBase(io, gitOptions, tip, head)) === null ? null : head;
-  const transplant = new Transplant(io, gitOptions, { tip, upstream, leftOut, rebase });
+  const transplant = new Transplant(io, gitOptions, { tip, upstream, leftOut, rebase, amended });
   const pending = landings.filter((landing) => isSelected(landing.task) && !isOnBranch(landing));
   const outline = {
     branch,
@@ -140,7 +143,10 @@ export async function planLand(
   const mergeAdvice = async (): Promise<string> => (leftOut.length === 0 ? manualMergeAdvice(io, top, head, runBranchName) : '');
   for (const landing of pending) {
     const [parent, merged] = (await readCommit(io, landing.commit, gitOptions)).parents;
-    const picked = parent === onto ? { ok: true as const, commit: landing.commit } : await transplant.pick(landing.commit, onto);
+    const picked =
+      parent === onto && amended?.has(landing.commit) !== true
+        ? { ok: true as const, commit: landing.commit }
+        : await transplant.pick(landing.commit, onto);
     if (!picked.ok) {
       // `failure` means that derived files, which a command generates from other files, could not be regenerated.
       if (picked.failure !== undefined && conflicts.size === 0) {
@@ -161,9 +167,8 @@ export async function planLand(
   const [conflict] = conflicts;
   if (conflict !== undefined) {
     const [task, { conflicts: paths, pick, rejection }] = conflict;
-    const without =
-      leftOut.length === 0 ? '' : `, when ${formatPaths(outline.leftOut)} ${leftOut.length === 1 ? 'is' : 'are'} left out`;
-    const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}${without}`;
+    const without = leftOut.length === 0 ? '' : ` (left out: ${formatPaths(outline.leftOut)})`;
+    const message = `${task} conflicts with ${branch.replace('refs/heads/', '')} in ${paths.slice(0, 5).join(', ')}${without}`;
     const others = [...new Set(commits.map((landing) => landing.task))].filter((other) => !conflicts.has(other));
     const refusal = refuse('conflict', message, await mergeAdvice(), paths);
     const prevented = {

@@ -56,6 +56,8 @@ export interface TransplantPlan {
   readonly committer?: string | undefined;
   /** Default: git's plain three-way merge. */
   readonly rebase?: Rebase | undefined;
+  /** The commits for which `rebase` has a newer version, so that they are never used as they are. */
+  readonly amended?: Pick<ReadonlySet<string>, 'has'> | undefined;
 }
 
 type TransplantResult = { readonly ok: true; readonly commit: string } | Blocked;
@@ -84,7 +86,7 @@ export class Transplant {
     const options = this.#options;
     const original = await readCommit(io, commit, options);
     const [parent, merged] = original.parents as [string, string?];
-    if (parent === onto && merged === undefined) return { ok: true, commit };
+    if (parent === onto && merged === undefined && this.#plan.amended?.has(commit) !== true) return { ok: true, commit };
     let base = parent;
     if (merged !== undefined) {
       if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };

@@ -66,6 +66,8 @@ export interface Examined {
   /** True if the change itself adds or edits those tests. */
   readonly isByAuthor?: boolean;
   readonly newTests: readonly string[];
+  /** See `CheckResult`. */
+  readonly failsWithout?: boolean;
   readonly measured?: work.Measurements;
   /** Why a check, by name, could not verify the change. Added to the `cause` of its verdict. */
   readonly checkNotes?: Readonly<Record<string, string>>;
@@ -162,6 +164,7 @@ async function judgeRuns(
       ...(outcome.unusable.length === 0 ? {} : { unusable: outcome.unusable.slice(0, REASONS_MAX) }),
       ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
       ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
+      ...(examined?.failsWithout === true && { failsWithout: true }),
       ...(examined?.measured === undefined ? {} : { measured: examined.measured }),
       ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
     };

@@ -186,7 +186,7 @@ export class Attempts {
    * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts, or a person's reply or edits
    * are waiting, the task becomes ready for another attempt instead.
    */
-  #onMerged({ conflict: _outdated, ...task }: work.TaskRecord, result: work.BaselineResult): void {
+  #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
     const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
     const { base, start, conflicts, conflictsTotal, pickedFrom } = prepared;
     const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };

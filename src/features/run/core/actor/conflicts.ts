@@ -36,9 +36,10 @@ export class Conflicts {
     this.#state.effects.audit({ kind: 'decision', body });
 
     if (task.merge !== undefined) {
-      // Without `prepared`, git merges again on the new tip.
+      // Without `prepared`, git merges again on the new tip. The record of the conflict only locks the files.
       const { prepared: _outdated, ...merge } = task.merge;
-      const again = { ...next, merge: rejection === '' ? merge : { ...merge, combines: 'prose' as const } };
+      const conflict = { ...newConflict(this.#state.tasks, task, attempt, found.files, null), restarts: true as const };
+      const again = { ...next, conflict, merge: rejection === '' ? merge : { ...merge, combines: 'prose' as const } };
       return attempt.editedBy === undefined
         ? this.#state.putTask({ ...again, state: 'ready' })
         : this.#retries.giveUp(again, 'open', detail);

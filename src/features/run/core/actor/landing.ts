@@ -453,6 +453,7 @@ export class Landing {
       commit,
       accepted,
       ...completion,
+      ...(found?.failsWithout && completion.newTests && { failsWithout: true as const }),
       installOnline,
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };

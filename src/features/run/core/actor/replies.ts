@@ -86,7 +86,8 @@ export class Replies {
     const isIdle = task.attempts.length === 0 || task.state === 'needs-input';
     const replacesTask = replaces === request.commit && isIdle && task.merge === undefined;
     const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
-    this.#state.putTask({ ...task, ...next });
+    const { conflict: _ofReplacedMerge, ...replaced } = task;
+    this.#state.putTask({ ...(isRetry || replacesTask ? replaced : task), ...next });
     const body = {
       run: this.#state.active.spec.run,
       task: task.spec.id,

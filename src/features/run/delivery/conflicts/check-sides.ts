@@ -1,10 +1,12 @@
 /** Extends `work.check` for a commit in which two changes met: the tests of each side must be seen to pass on it. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
+import { writeTemporaryCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
 import type { WorkTable } from '../../activity-options.ts';
-import { type Checks, readVerdicts, runChecks, TreeEditor, type Verdict } from '../../checks/io/index.ts';
+import { type Checks, type FileVersion, readVerdicts, runChecks, TreeEditor, type Verdict } from '../../checks/io/index.ts';
 import { VIOLATIONS_MAX } from '../../core/actor/bounds.ts';
+import { addedLines } from '../../verdict/added-code.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
@@ -15,7 +17,8 @@ type Check = WorkTable['work.check'];
 
 /**
  * A combination that loses any test is rejected. So is a resolution that loses a test of the other side, whatever the task claims
- * or allows. An agent may rename its own tests, so its resolution is held only if they have become fewer.
+ * or allows. An agent may rename its own tests, so its resolution is held only if they have become fewer, or if they
+ * pass only because it has rewritten them.
  */
 export function checkingSides(checks: (repository: string) => Checks, check: Check): Check {
   return async (payload, io) => {
@@ -37,7 +40,15 @@ export function checkingSides(checks: (repository: string) => Checks, check: Che
       const violations = details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'test-disappeared' as const, detail }));
       return { verdicts: result.verdicts, blob: result.blob, violations, failure: failureText({ violations }) };
     }
-    const reasons = boundedReasons(ownLost.map((detail) => ({ kind: 'removed-test', detail })));
+    const reasons = boundedReasons([
+      ...ownLost.map((detail) => ({ kind: 'removed-test' as const, detail })),
+      ...lost.flatMap(({ rewritten }) =>
+        rewritten.map((test) => ({
+          kind: 'edited-test' as const,
+          detail: `${test}: it fails as it was written before the conflict`,
+        })),
+      ),
+    ]);
     return reasons.length === 0 ? result : { ...result, review: [...(result.review ?? []), ...reasons] };
   };
 }
@@ -49,7 +60,7 @@ async function compareSides(
   sides: work.CheckedSides,
   checked: work.CheckResult,
   io: ActivityIo,
-): Promise<LostTests[]> {
+): Promise<(LostTests & { readonly rewritten: readonly string[] })[]> {
   const { supersedes, single } = payload;
   const baseline = await readVerdicts(io.blobs, payload.baseline);
   const all = await readVerdicts(io.blobs, checked.blob);
@@ -65,9 +76,9 @@ async function compareSides(
     serial: payload.serial,
     unstable: payload.unstable,
   };
+  const { places } = checks.options;
+  const site = { io, options: await runtimeGit(io, places, payload), trees: await TreeEditor.open(io, places, payload) };
   const verdictsAt = async (commit: string): Promise<Verdict[]> => {
-    const { places } = checks.options;
-    const site = { io, options: await runtimeGit(io, places, payload), trees: await TreeEditor.open(io, places, payload) };
     const whole = await site.trees.readTreeId(commit);
     // A reproduction that was revised after a reply is no longer a test of either side.
     const tree = supersedes === undefined ? whole : await removeReproduction(site, whole, supersedes);
@@ -78,10 +89,36 @@ async function compareSides(
   const bases =
     sides.baseline === undefined || supersedes ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
   const owns = await verdictsAt(sides.change);
+  const restored = sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload.tree) : null;
+  const asWritten = restored === null ? [] : await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
 
   return results.flatMap((result) => {
-    const [base, own, other] = [bases, owns, others].map((verdicts) => verdicts.find(({ check }) => check === result.check));
-    const empty = { ...result, tests: null, counts: null };
-    return (own && other && findLostTests({ base: base ?? empty, own, other, result })) ?? [];
+    const find = (verdicts: readonly Verdict[]): Verdict | undefined => verdicts.find(({ check }) => check === result.check);
+    const base = find(bases) ?? { ...result, tests: null, counts: null };
+    const [own, other, written] = [owns, others, asWritten].map(find);
+    const lost = own && other && findLostTests({ base, own, other, result });
+    const rewritten =
+      own &&
+      written &&
+      findLostTests({ base, own, other: base, result: { ...written, tests: written.tests ?? (own.tests && {}) } });
+    return lost ? { ...lost, rewritten: rewritten?.own ?? [] } : [];
   });
+}
+
+/** Returns the resolved `tree` with the change's own versions of the test files from which it lost lines, or null if it lost none. */
+async function withTestsAsWritten(trees: TreeEditor, { base, change }: work.CheckedSides, tree: string): Promise<string | null> {
+  const written = new Map(
+    (await trees.changes(base, change)).flatMap((file) => (isTestFile(file.path) ? [[file.path, file]] : [])),
+  );
+  const restored = new Map<string, FileVersion | null>();
+  for (const { path, after: resolved } of await trees.changes(change, tree)) {
+    const file = written.get(path);
+    if (file === undefined) continue;
+    await trees.load([file.before, file.after, resolved]);
+    const gained = (from: FileVersion | null): string[] =>
+      addedLines({ path, before: trees.text(from) ?? '', after: trees.text(file.after) ?? '' }).split('\n');
+    const lost = new Set(gained(resolved));
+    if (gained(file.before).some((line) => line.trim() !== '' && lost.has(line))) restored.set(path, file.after);
+  }
+  return restored.size === 0 ? null : trees.edited(tree, restored);
 }

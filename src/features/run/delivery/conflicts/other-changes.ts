@@ -22,7 +22,7 @@ export async function describeChanges(io: GitIo, options: ObjectOptions, range: 
   const messages = await readMessages(io, options, range);
   const described = messages.slice(0, DESCRIBED_MAX).map((message) => {
     const text = message.replaceAll(/^Skein-[\w-]+: .*\n?/gm, '').trim();
-    return text.length > DESCRIPTION_CHARS_MAX ? `${clip(text, DESCRIPTION_CHARS_MAX)} [cut]` : text;
+    return text.length > DESCRIPTION_CHARS_MAX ? `${clip(text, DESCRIPTION_CHARS_MAX)} [cut: git log shows the rest]` : text;
   });
   return { described, total: messages.length };
 }

@@ -8,13 +8,18 @@ import { git } from '../../../../shared/workspace/repository/git.ts';
 import type { ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
 import { listBlobIds } from '../../../../shared/workspace/repository/read-tree.ts';
 import type { Blocked, Rebase } from '../../../../shared/workspace/repository/transplant.ts';
+import { findTreeEntry } from '../../../../shared/workspace/repository/resolve-conflicts.ts';
+import { editTree, listTreeFiles, type TreeEntry } from '../../../../shared/workspace/repository/trees.ts';
 import type { RunView } from '../../types.ts';
 import { isProse } from '../core/combinations.ts';
 import { UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
 import type { LandSite } from '../land-site.ts';
 import { composeRegenerated, recheck } from '../recheck.ts';
+import { amendingPicks } from '../core/merges.ts';
+import { markConflicts } from './marked-workspace.ts';
+import { FileLines } from './file-lines.ts';
 import { applyChange } from './apply-change.ts';
-import { areVerified, findLeftOutLines } from './other-changes.ts';
+import { areVerified, findChangingTasks, findLeftOutLines } from './other-changes.ts';
 
 /**
  * Which results are checked one by one. The caller checks the final tree, which suffices for prose. If that check fails, `all`
@@ -68,6 +73,8 @@ export class Placement {
   }
 
   readonly rebase: Rebase = async (request) => {
+    const amended = amendingPicks(this.#view.tasks).get(request.change);
+    if (amended !== undefined) return this.rebase({ ...request, ...amended });
     const { tree, parents } = await readCommit(this.#site.io, request.change, this.#objects);
     const change = parents.join() === request.base ? request.change : await this.#commit(tree, request.base);
     let blocked: Blocked | undefined;
@@ -125,13 +132,48 @@ export class Placement {
 
     const first = task.attempts[at - 1];
     const other = first?.conflict?.with.find((id) => request.leftOut.includes(id));
-    const isOnlyResolved = first?.fence === landed.resolves && !task.messages?.some(({ fence }) => fence === landed.fence);
-    const unresolved = other !== undefined && isOnlyResolved && first?.review?.length === 0 && (await this.#storedChange(first));
+    const stored =
+      other !== undefined && first !== undefined && isAsAcceptable(task, first, landed) && (await this.#storedChange(first));
+    const unresolved = stored && (await this.#editsOnlyConflicts(stored, written)) && stored;
     const note = `${task.spec.id}: taken as it was before its conflict with ${other}, which is left out`;
     return {
       ...(meetsLeftOut && { written: { ...written, ...rest } }),
       ...(unresolved && { unresolved: { ...unresolved, ...rest, isUnchecked: true, note } }),
     };
+  }
+
+  async #editsOnlyConflicts({ change }: Change, resolution: Change): Promise<boolean> {
+    const { io } = this.#site;
+    const { tree, conflicts } = await markConflicts(
+      io,
+      this.#objects,
+      { ...this.#rules, rejected: change },
+      change,
+      resolution.base,
+    );
+    const given = await listTreeFiles(io, this.#objects, tree);
+    const resolved = await listBlobIds(io, this.#objects, resolution.change);
+    return [...given.keys(), ...resolved.keys()].every(
+      (path) => given.get(path) === resolved.get(path) || conflicts.includes(path),
+    );
+  }
+
+  /** Tasks that land out of order insert their lines in another order. A file that has become complete gets that of the run. */
+  async #inRunOrder(tree: string, onto: string, combined: readonly string[]): Promise<string> {
+    if (combined.length === 0) return tree;
+    const { io } = this.#site;
+    const { tip, spec } = this.#view.run;
+    const edits = new Map<string, TreeEntry | null>();
+    for (const [path, missing] of await new FileLines(io, this.#objects, tip).changes(
+      await this.#commit(tree, onto),
+      tip,
+      combined,
+    )) {
+      if (missing.size > 0) continue;
+      const authors = await findChangingTasks(io, this.#objects, { from: spec.base, to: onto, paths: [path] });
+      if (!authors.includes(null)) edits.set(path, await findTreeEntry(io, this.#objects, tip, path));
+    }
+    return edits.size === 0 ? tree : ((await editTree(io, this.#objects, tree, edits)) ?? tree);
   }
 
   /** A restored run may have its branch, but not the commits of its attempts. */
@@ -161,8 +203,9 @@ export class Placement {
     const whole = version.rest === undefined ? applied : await this.#apply(version.rest, result);
     if (!whole.ok) return whole;
     const combined = [...new Set([...applied.combined, ...whole.combined])];
-    const rejection = await this.#whyRejected(version, request, whole.tree, combined);
-    return rejection === null ? { ...whole, combined } : { ok: false, conflicts: combined, rejection };
+    const tree = await this.#inRunOrder(whole.tree, onto, combined);
+    const rejection = await this.#whyRejected(version, request, tree, combined);
+    return rejection === null ? { ok: true, tree, combined } : { ok: false, conflicts: combined, rejection };
   }
 
   async #apply({ base, change }: Change, onto: string): Promise<Applied> {
@@ -224,4 +267,11 @@ export class Placement {
   #commit(tree: string, parent: string): Promise<string> {
     return writeTemporaryCommit(this.#objects.objects, tree, parent);
   }
+}
+
+/** Whether the `first` change lacks nothing that its resolution has: no reply, no approval and no evidence. */
+function isAsAcceptable({ messages = [] }: work.TaskRecord, first: work.AttemptRecord, resolution: work.AttemptRecord): boolean {
+  const hasPersonActed = resolution.approval !== undefined || messages.some(({ fence }) => fence === resolution.fence);
+  const hasSameLabel = first.assessment?.label === resolution.assessment?.label;
+  return first.fence === resolution.resolves && first.review?.length === 0 && hasSameLabel && !hasPersonActed;
 }

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../../runtime/embedded/index.ts';
-import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
+import { readCommit, writeTemporaryCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
 import { git, gitFailure, type GitIo } from '../../../../shared/workspace/repository/git.ts';
 import { mergeBase, type ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
@@ -15,9 +15,11 @@ import type { WorkTable } from '../../activity-options.ts';
 import { clip } from '../../core/record-size.ts';
 import { ONLY_COMMENTS } from '../../verdict/core/completion.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
+import { isCode, isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { ConflictedText, type Side } from '../../verdict/core/screening/resolutions.ts';
 import { literalClaim } from '../core/merges.ts';
 import { type AppliedChange, applyChange } from './apply-change.ts';
+import { FileLines, type LineCounts } from './file-lines.ts';
 import { markConflicts } from './marked-workspace.ts';
 import { findLeftOutLines } from './other-changes.ts';
 
@@ -79,7 +81,7 @@ async function inspectResolvedChange(
   io: GitIo,
   options: ObjectOptions,
   { base: onto, derived = [] }: work.TakePayload,
-  { change, ...carry }: NonNullable<work.TakePayload['resolves']>,
+  { change, isTested = false, ...carry }: NonNullable<work.TakePayload['resolves']>,
   taken: work.TakeResult,
 ): Promise<work.TakeResult> {
   const given = await markConflicts(io, options, carry, change, onto);
@@ -87,8 +89,14 @@ async function inspectResolvedChange(
   const isGenerated = matchesAny(derived);
   const isCompared = (path: string): boolean =>
     !isGenerated(path) && (change === carry.rejected || given.conflicts.includes(path));
-  const found = await inspect(io, options, { ...given, labels: { ours: onto, theirs: change }, names, isCompared }, taken.tree);
-  const unresolved = found.isUnresolved && { isUnresolved: true as const };
+  const found = await inspect(
+    io,
+    options,
+    { ...given, labels: { ours: onto, theirs: change }, names, isCompared, isTested },
+    taken.tree,
+  );
+  const isRepeated = change === carry.rejected && (await repeatsEdits(io, options, { ...given, change }, taken.commit));
+  const unresolved = (found.isUnresolved || isRepeated) && { isUnresolved: true as const };
   if (taken.tree === given.tree && found.markers.length > 0) return { ...asUnchanged(taken), ...unresolved };
 
   const leftOut = await findLeftOutLines(io, options, { base: given.base, change, onto, result: taken.commit });
@@ -101,17 +109,37 @@ async function inspectResolvedChange(
   };
 }
 
+/** Whether `result` adds to a file of the `given` tree exactly the lines that the change had already added there. */
+async function repeatsEdits(
+  io: GitIo,
+  options: ObjectOptions,
+  given: Readonly<Record<'base' | 'change' | 'tree', string>>,
+  result: string,
+): Promise<boolean> {
+  const files = new FileLines(io, options, result);
+  const edited = await files.changes(await writeTemporaryCommit(options.objects, given.tree), result);
+  const added = (counts: LineCounts = new Map()): string =>
+    [...counts]
+      .flatMap(([line, count]) => (count > 0 ? line : []))
+      .toSorted()
+      .join('');
+  const earlier = await files.changes(given.base, given.change, edited.keys());
+  return [...earlier].some(([path, counts]) => added(counts).trim() !== '' && added(counts) === added(edited.get(path)));
+}
+
 /** The files that the agent was given. `labels` are the commits of the two sides, and `names` what messages call them. */
 interface GivenFiles extends AppliedChange, Readonly<Record<'labels' | 'names', Readonly<Record<Side, string>>>> {
   /** Whether discarding a side of this file matters. Default: true. */
   readonly isCompared?: (path: string) => boolean;
+  /** True if the tests of both sides will judge the code. */
+  readonly isTested?: boolean;
 }
 
 /** Compares the agent's `tree` with what it was given. It `isUnresolved` if every file that had markers still has them. */
 async function inspect(
   io: GitIo,
   options: ObjectOptions,
-  { labels, names, isCompared, ...given }: GivenFiles,
+  { labels, names, isCompared, isTested = false, ...given }: GivenFiles,
   tree: string,
 ): Promise<{ markers: work.Violation[]; discards: string[]; isUnresolved: boolean }> {
   const conflicts = new Set(given.conflicts);
@@ -144,6 +172,9 @@ async function inspect(
       !(text.hasConflicts && text.isResolvedAs(result, side));
     const side = (['ours', 'theirs'] as const).find(takesWholeSide) ?? text.onlySide(result);
     const lost = side === 'ours' ? names.theirs : names.ours;
+    // Two features often make the same preparation in different words, of which a merged file needs only one.
+    const isMergedElsewhere = side !== null && !takesWholeSide(side) && !text.isResolvedAs(result, side);
+    if (isTested && isMergedElsewhere && isCode(path) && !isTestFile(path)) continue;
     if (side !== null) discards.push(`${path}: the merge keeps the version of ${names[side]} and drops that of ${lost}`);
     else if (text.hasConflicts && blobId === undefined) discards.push(`${path}: the merge deletes it`);
   }

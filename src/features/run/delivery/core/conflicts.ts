@@ -10,6 +10,7 @@ import { taskRivals } from '../../agents/core/rivals.ts';
 import { replyCount, usableReproduction } from '../../agents/core/turns.ts';
 import { combinedFiles, isBusy, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
 import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
+import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { isProse } from './combinations.ts';
 import { conflictInstructions, isPick } from './merges.ts';
 
@@ -17,7 +18,8 @@ type Tasks = ReadonlyMap<string, work.TaskRecord>;
 type Paths = work.TaskConflict['paths'];
 export type ConflictedTask = work.TaskRecord & { readonly conflict: work.TaskConflict };
 
-export const UNVERIFIED_COMBINATION = 'Both sides only inserted lines, but no tests show that each still works.';
+export const UNVERIFIED_COMBINATION =
+  'Both sides only inserted lines, but one side is not verified by a test, so their combination has to be read.';
 const NAMES_MAX = 5;
 
 /** Starts the record of a conflict of this attempt's change. `rejection` is null if the change was not finished. */
@@ -86,8 +88,19 @@ export function canResolve({ spec: { agents } }: work.RunRecord, { spec, conflic
  */
 export function ignoresConflicts({ spec }: work.RunRecord, attempt: work.AttemptRecord, taken: work.TakeResult): boolean {
   const agent = spec.agents.find(({ name }) => name === attempt.agent);
-  if (agent?.kind !== 'shell' || taken.isUnresolved !== true || attempt.violations.length > 0) return false;
-  return attempt.failure === '' || !agent.argv.some((argument) => argument.includes('{prompt}'));
+  if (agent?.kind !== 'shell' || attempt.resolves === undefined || attempt.violations.length > 0) return false;
+  if (agent.argv.some((argument) => argument.includes('{prompt}'))) return taken.isUnresolved === true && attempt.failure === '';
+  return taken.isUnresolved === true || taken.violations.some(({ rule }) => rule === 'conflict-markers');
+}
+
+/** Whether the conflicting change and every task that it met have tests, all of which the resolution has to keep. */
+export function areBothSidesTested(tasks: readonly work.TaskRecord[], task: work.TaskRecord): boolean {
+  const { conflict } = task;
+  const others = task.attempts.find(({ fence }) => fence === conflict?.fence)?.conflict?.with ?? [];
+  const hasTests = (id: string): boolean =>
+    tasks.some((other) => other.spec.id === id && (isVerifiedByChecks(other) || (other.newTests ?? []).length > 0));
+  const isCompared = conflict?.finished?.replies === replyCount(task);
+  return isCompared && conflict.paths?.some(isTestFile) === true && others.length > 0 && others.every(hasTests);
 }
 
 /** The settings with which the task's earlier change is put in a workspace. */
@@ -146,7 +159,8 @@ export function whyNotCombined(tasks: Tasks, task: work.TaskRecord): string | nu
   if (isChecked && entry.violations.length > 0) return `Keeping the lines of both sides failed the checks:\n${entry.failure}`;
   if (!hasCode || task.merge !== undefined) return null;
 
-  const isUnverified = isChecked && entry.found?.untested === undefined && (entry.found?.verifiedBy ?? []).length === 0;
+  const { untested, verifiedBy = [], failsWithout = false } = entry.found ?? {};
+  const isUnverified = isChecked && untested === undefined && verifiedBy.length === 0 && !failsWithout;
   const areOthersVerified = (entry.otherTasks ?? []).every((id) => isVerifiedByChecks(tasks.get(id ?? '')));
   return isUnverified || !areOthersVerified ? UNVERIFIED_COMBINATION : null;
 }
@@ -158,7 +172,7 @@ export function resolutionText(task: work.TaskRecord): string | null {
   if (conflict === undefined || resolves === undefined) return null;
   const { change = conflict.change, files = [], filesTotal = 0, others } = conflict.marked ?? {};
   return [
-    conflict.finished === undefined
+    conflict.finished?.replies !== replyCount(task)
       ? `Your files have your earlier work on this task, which you continue. The work of others, commit ${base}, is now merged into your files.`
       : `This task is already done, in commit ${conflict.change}: do not do it again. The work of others, commit ${base}, is now merged into your files.`,
     ...(isPick(task)
@@ -185,7 +199,7 @@ export function describeConflict({ files, filesTotal, with: tasks }: NonNullable
 function isVerifiedByChecks(task: work.TaskRecord | undefined): boolean {
   const reproduction = task?.evidence?.reproduction;
   const unseen = reproduction?.detail || reproduction?.notRunByChecks ? reproduction.tests : [];
-  return (task?.verifiedBy ?? []).some((test) => !unseen.includes(test));
+  return task?.failsWithout === true || (task?.verifiedBy ?? []).some((test) => !unseen.includes(test));
 }
 
 /** Null stands for all paths: a merge, or a change with more files than its record lists. */

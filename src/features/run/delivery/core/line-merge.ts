@@ -111,7 +111,10 @@ function mergeRegion({ base, unshared, keeps, labels }: LineMerge, region: Regio
   const areTheirsFirst = region.theirs.every(({ end }) => region.ours.every((edit) => end <= edit.start && end < edit.end));
   const [first, second] = areTheirsFirst ? [theirAdded, ourAdded] : [ourAdded, theirAdded];
 
-  if (keeps === 'union') return { lines: union(first, second), status: 'merged' };
+  // An edited line of a commit that is left out is still that commit's line.
+  const isLeftOut = (line: string): boolean => !isBlank(line) && unshared.has(line) && !ours.includes(line);
+  const editsLeftOut = region.theirs.some(({ start, end }) => base.slice(start, end).some(isLeftOut));
+  if (keeps === 'union' && !editsLeftOut) return { lines: union(first, second), status: 'merged' };
   if (onlyInserted && ourAdded.length === 0 && isBeside && keeps !== 'none') return { lines: theirAdded, status: 'merged' };
   const prose = onlyInserted && keeps === 'prose' ? joinProse(first, second) : null;
   if (prose !== null) return { lines: prose, status: 'combined' };

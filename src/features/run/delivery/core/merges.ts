@@ -24,6 +24,27 @@ export function isPick({ merge }: Pick<work.TaskRecord, 'merge'>): boolean {
   return merge?.pick !== undefined;
 }
 
+/**
+ * By commit, the landed pick in which a person's reply or edits changed it. Only that pick has this work, so it is delivered in
+ * place of the commit.
+ */
+export function amendingPicks(
+  tasks: readonly work.TaskRecord[],
+): Map<string, { readonly base: string; readonly change: string }> {
+  const isAmended = ({ attempts, messages = [] }: work.TaskRecord): boolean =>
+    attempts.some(
+      ({ editedBy, fence }) =>
+        editedBy !== undefined || messages.some((message) => message.from === 'person' && message.fence === fence),
+    );
+  return new Map(
+    tasks.flatMap((task) =>
+      task.merge?.pick && task.commit && isAmended(task)
+        ? [[task.merge.pick, { base: task.merge.commit, change: task.commit }]]
+        : [],
+    ),
+  );
+}
+
 /** Derives the spec of the merge task from that of the original task. A merge's claims are computed later by `mergeClaims`. */
 export function mergeSpec(first: work.TaskSpec, { pick }: work.MergeRequest): work.TaskSpec {
   return pick === undefined ? { ...first, title: clip(`Merge newer commits: ${first.title}`, TITLE_MAX), claims: [] } : first;
@@ -94,7 +115,7 @@ interface ConflictFacts extends Pick<work.MarkedConflicts, 'files' | 'filesTotal
 /** The lines of a prompt that ask for a resolution. */
 export function conflictInstructions({ files, filesTotal, others, sides }: ConflictFacts): string[] {
   const closing =
-    "Keep the intent and every test of both sides, and make no unrelated change. If two tests have one name, rename this task's. " +
+    "Keep the intent of both sides, and make no unrelated change. The tests of both must pass as they are written, or a person has to review the result. If two tests have one name, rename this task's. " +
     'Only edit files: do not run `git merge`, `git rebase` or `git reset`.';
   if (filesTotal === 0) return ['Git found no conflict. Correct what fails now that both are combined.', closing];
 

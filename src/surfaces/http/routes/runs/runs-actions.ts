@@ -160,9 +160,12 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         conflicts: Type.Optional(
           Type.Array(Text, { description: 'Set if landing this plan may start an agent. It has the first known conflict' }),
         ),
-        changes: Type.Array(Type.Object({ task: Text, title: Text, ...LABELLED, place: orNull(Place) }), {
-          description: 'The evidence for each of `tasks`',
-        }),
+        changes: Type.Array(
+          Type.Object({ task: Text, follows: Type.Optional(Text), title: Text, ...LABELLED, place: orNull(Place) }),
+          {
+            description: 'The evidence for each of `tasks`',
+          },
+        ),
       },
       { title: 'LandingPlan' },
     ),
@@ -187,7 +190,14 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const changes = tasks.map((task) => {
         const record = records.get(task);
         const { label, unchecked } = record?.state === 'landed' ? taskLabel(record) : { label: null, unchecked: [] };
-        return { task, title: record?.spec.title ?? task, label: label ?? 'unverified', unchecked, place: places.placeOf(task) };
+        return {
+          task,
+          ...(record?.follows && { follows: record.follows }),
+          title: record?.spec.title ?? task,
+          label: label ?? 'unverified',
+          unchecked,
+          place: places.placeOf(task),
+        };
       });
       // `given` marks the tasks that the user gave, as opposed to those that Skein found.
       const unfinished = named.length > 0 ? 0 : view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;

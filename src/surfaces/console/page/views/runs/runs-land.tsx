@@ -53,9 +53,15 @@ export function Land(props: {
 function LandingPlan({ run, task: only }: { readonly run: string; readonly task: string | undefined }): View {
   const runBranch = `skein/${run}`;
   const found = useData(endpoint('/runs/{run}/landing', { run, task: only, resolve: true }));
-  const show = ({ plan, branch, how, from, to, changes, notes, unfinished, conflicts }: Schema<'LandingPlan'>): View => {
+  const show = ({ plan, branch, how, from, to, changes: rounds, notes, unfinished, conflicts }: Schema<'LandingPlan'>): View => {
     const yours = <code>{escapeInvisible(branch)}</code>;
     if (plan === null) return <p>{yours} already contains these changes.</p>;
+    // A task's last round has the evidence for all of them.
+    const changes = [...Map.groupBy(rounds, ({ task, follows }) => follows ?? task)].map(([task, own]) => ({
+      ...own.at(-1)!,
+      task,
+      title: own[0]!.title,
+    }));
     const unproven = changes.filter(({ label }) => label === 'unverified').length;
     const facts = {
       From: <code>{runBranch}</code>,
