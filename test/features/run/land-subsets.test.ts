@@ -151,6 +151,7 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     expect((await typed('land', '1', 'b')).what).toContain('is not done');
     expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
     expect(await waiting(typed)).toEqual([]);
+    expect(await typed('reply', '1', 'b', '-m', 'More')).toMatchObject({ code: 1, what: expect.stringContaining('has landed') });
   });
 });
 

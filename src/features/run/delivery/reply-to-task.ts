@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
+import { resolveCommit } from '../../../shared/workspace/repository/open.ts';
 import { editsOfAttempt } from './other-attempt.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
@@ -72,11 +73,31 @@ export function replyToTask(
       const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);
+      await refuseObsoletePick(site, view, current);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
     throw failure('refused', `run ${run} did not take the reply`, `skein status ${run}`);
   });
+}
+
+/** An unfinished pick would take the reply, but is never delivered once its commit has landed without it. */
+async function refuseObsoletePick(
+  { io, repository }: ReplySite,
+  { run: { spec }, tasks }: RunView,
+  { state, merge, follows }: work.TaskRecord,
+): Promise<void> {
+  const picked = tasks.find(({ commit }) => commit === merge?.pick);
+  if (state === 'landed' || picked === undefined) return;
+  const { findTasksOn } = await import('./task-places.ts');
+  const head = await resolveCommit(io, repository, 'HEAD');
+  const commits = { base: spec.base, tasks: new Map([[picked.spec.id, picked.commit!]]) };
+  if (head === null || (await findTasksOn(io, repository, spec.run, commits, head)).size === 0) return;
+  throw failure(
+    'refused',
+    `task ${follows} has landed without the resolution that would receive this reply`,
+    'give it as a new task: skein run -m TEXT',
+  );
 }
 
 export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
