@@ -116,7 +116,7 @@ it.for(['a.md', 'a.list', 'a.js'])(
       const chosen = ids.filter((id) => typeof id === 'number' && random.chance(0.7));
       const isInOrder = random.chance(0.5);
       let onto = commits[0];
-      for (const id of isInOrder ? chosen.toSorted() : chosen) {
+      for (const id of isInOrder ? chosen.toSorted((a, b) => a - b) : chosen) {
         const { tree, conflicts } = await apply(commits[id - 1], onto, commits[id]);
         expect(conflicts, `seed ${seed}`).toEqual([]);
         onto = await writeTemporaryCommit(options.objects, tree, onto);
