@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
-import { allot, findExhaustedTime, findExhaustedLimit, formatExceededLimit } from './allowance.ts';
+import { allot, findExhaustedTime, findExhaustedLimit } from './allowance.ts';
+import { formatExceededLimit } from './limit-text.ts';
 
 const run = (used: work.RunRecord['used'], limits: Partial<work.Limits>): work.RunRecord =>
   ({ spec: { run: '12', limits }, used }) as unknown as work.RunRecord;

@@ -1,6 +1,6 @@
 /**
  * Enforces the cost, token and time limits of attempts, agents and whole runs before an attempt starts. It finds exhausted
- * limits, reserves a budget for the next attempt, and words the message for an exceeded limit. Usage during an attempt is
+ * limits and reserves a budget for the next attempt. Usage during an attempt is
  * monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
 import { estimateFlag } from '../kernel/cost-estimate.ts';
@@ -176,62 +176,4 @@ function findExceededLimit(
     if (max !== undefined && used[what] >= max) return { scope, who, what, used: used[what], max };
   }
   return null;
-}
-
-/**
- * Describes an exceeded limit and how to continue. For example: "agent claude used 5.2 M tokens, and 5 M is the limit for all of
- * its attempts; continue with skein resume 12 --limit claude.tokens=10M".
- *
- * A spender other than a run passes its own wording: `all` replaces "the run", and `again` replaces the resume command.
- */
-export function formatExceededLimit(
-  { scope, who, what, used, max, share }: work.Over,
-  run: string,
-  { all, again }: { readonly all: string; readonly again: string } = { all: 'the run', again: `skein resume ${run}` },
-): string {
-  // The attempt used up only its allotted share of a limit, so the remedy is fewer parallel agents instead of a higher limit.
-  if (share === true)
-    return `the agent on task ${who} used ${formatAmount(used, what)}, and ${formatAmount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
-  const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[
-    scope
-  ];
-  const allowed = { attempt: 'for each attempt', agent: 'for all of its attempts', run: `for ${all}` }[scope];
-  const key = { attempt: 'each', agent: who, run: 'run' }[scope];
-  const flag = scope === 'run' && what === 'cost' ? '--max-cost ' : `--limit ${key}.${what === 'wallTime' ? 'minutes' : what}=`;
-  const limit =
-    what === 'cost' || what === 'wallTime' ? formatAmount(max, what) : `${abbreviate(max)}${what === 'memory' ? 'B' : ''}`;
-  // `--yes` is added because `skein resume` asks before it raises a limit, and the command may be run without a terminal.
-  const raised = `${flag}${doubledLimit(max, what)}${all === 'the run' ? ' --yes' : ''}`;
-  if (used < max)
-    return `${subject} has ${formatAmount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;
-  return `${subject} used ${formatAmount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
-}
-
-/** Describes the limit that stopped a program other than an agent. The text is the same for every program that it stops. */
-export function formatProgramLimit({ scope, what, max }: work.Over): string {
-  const key = `${scope === 'run' ? 'run' : 'each'}.${what}`;
-  return `it exceeded the limit ${key} (${formatAmount(max, what)}); raise it under limits: in skein.yaml`;
-}
-
-const UNITS = { cost: 'USD', tokens: 'tokens', memory: 'B of memory', processes: 'processes', files: 'open files' } as const;
-
-function formatAmount(value: number, what: work.Over['what']): string {
-  if (what === 'wallTime') return `${minutes(value)} minutes`;
-  if (what === 'cost') return `${(value / 1e6).toFixed(2)} USD`;
-  return `${abbreviate(value)}${what === 'memory' ? '' : ' '}${UNITS[what]}`;
-}
-
-/** Twice the limit, in the syntax of `--limit`. */
-function doubledLimit(max: number, what: work.Over['what']): string {
-  if (what === 'wallTime') return String(minutes(2 * max));
-  return what === 'cost' ? String(Math.max(1, Math.ceil((2 * max) / 1e6))) : abbreviate(Math.max(1, 2 * max)).replace(' ', '');
-}
-
-function minutes(ms: number): number {
-  return Math.ceil(ms / 6_000) / 10;
-}
-
-function abbreviate(value: number): string {
-  const [size, letter] = value >= 1e9 ? [1e9, 'G'] : value >= 1e6 ? [1e6, 'M'] : value >= 1e4 ? [1e3, 'k'] : [1, ''];
-  return `${String(Math.round((value / size) * 10) / 10)}${letter === '' ? '' : ` ${letter}`}`;
 }

@@ -1,12 +1,11 @@
 /** Usage limits and loop detection for agents. Deterministic. */
 export { LoopDetector } from './loop.ts';
+export { formatExceededLimit, formatProgramLimit } from './limit-text.ts';
 export {
   allot,
   type TaskUsage,
   type Spender,
   findExhaustedLimit,
-  formatExceededLimit,
-  formatProgramLimit,
   agentNamed,
   type Allotment,
   sum,

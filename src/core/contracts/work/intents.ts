@@ -8,7 +8,7 @@ import { builtInContract } from '../../protocol/schemas/contract.ts';
 import { Type } from '../../protocol/schemas/schema.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { Standings } from './reputation.ts';
-import { Limits, RunSpec, TaskSpec } from './specs.ts';
+import { FailOn, Limits, RunSpec, TaskSpec } from './specs.ts';
 
 /** `why` is shown to the user as the reason that the run stopped. */
 const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
@@ -54,6 +54,7 @@ const Resume = Type.Object(
   {
     run: Name,
     limits: Limits,
+    failOn: Type.Optional(FailOn),
     policy: Type.Optional(Policy),
     /** The tree of the run's tip. Needed for a run from an older version, whose records do not have it. */
     tipTree: Type.Optional(Sha),

@@ -303,6 +303,11 @@ export const Limits = Type.Object(
     costMax: Type.Union([Count, Type.Null()]),
     /** The budget to show, if `costMax` was lowered only to keep this session from starting an agent. It is never enforced. */
     shownCostMax: Type.Optional(Count),
+    /**
+     * The daily budget `max`, which all runs of the repository share. `ceiling` is derived for each session: the run's total cost
+     * at which that budget is used up. With `configured`, the budget came from skein.yaml, and follows changes of that file.
+     */
+    day: Type.Optional(Type.Object({ max: Count, ceiling: Count, configured: Type.Optional(Type.Literal(true)) }, closed)),
     /** Limits for each attempt. */
     each: Type.Optional(Allowance),
     /**
@@ -375,6 +380,9 @@ export const EvidenceSettings = Type.Object(
 );
 export type EvidenceSettings = Static<typeof EvidenceSettings>;
 
+/** With `open`, a check that still fails, or a task that Skein found and left open, means that the run is not done. */
+export const FailOn = Type.Union([Type.Literal('open'), Type.Literal('none')]);
+
 export const RunSpec = Type.Object(
   {
     /** The run's number in its repository as a string, such as `12`. Its branch is then `skein/12`. */
@@ -432,6 +440,9 @@ export const RunSpec = Type.Object(
     questions: Type.Optional(Type.Literal(false)),
     /** If false, a provider's usage limit stops the run instead of pausing the agent. */
     waitForUsageLimit: Type.Optional(Type.Literal(false)),
+    failOn: Type.Optional(FailOn),
+    /** The flags of the start that applied to the first session only, by name. Their values may hold secrets. */
+    sessionFlags: Type.Optional(Type.Array(Name, { maxItems: 16 })),
     /** The person for whom a server started the run. */
     startedBy: Type.Optional(Name),
     /** The idempotency key of the start, and the id of the plan that it started. */

@@ -7,7 +7,7 @@ import { AGENT_FORMATS } from '../../../core/protocol/runs/run-options.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';
-import { formatExceededLimit } from '../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../core/budget/limit-text.ts';
 import { clip } from './record-size.ts';
 
 export type Spending = Pick<

@@ -1,7 +1,8 @@
 /** A run as its signed ledger alone tells it. What a surface makes of this and of the records has to be the same. */
 import type { LedgerRow, RunView } from '../../../../src/entry/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { sum, formatExceededLimit } from '../../../../src/core/budget/allowance.ts';
+import { sum } from '../../../../src/core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../src/core/budget/limit-text.ts';
 
 const LOST = 1e15; // whatever no entry gives: no run shows such a number, and still it is a time
 

@@ -1,5 +1,6 @@
 /** Charges an agent that has ended, and records its result in the task's last attempt. The caller stores the record. */
-import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { agentNamed } from '../../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { attemptShare } from '../../agents/core/rivals.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
@@ -55,7 +56,7 @@ export class AgentResults {
     this.#metering.providerServed(attempt.agent);
     if (over !== undefined && over.scope !== 'attempt') {
       // The exceeded limit belongs to the agent or the whole run, so the attempt does not count as failed.
-      const detail = formatExceededLimit(over, run);
+      const detail = formatExceededLimit(over, this.#state.active.spec);
       this.#stopping.stop('limit', detail, false);
       return violations.length === 0
         ? { how: 'interrupted', task: interrupted, cost, detail }

@@ -8,7 +8,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
-import { formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
@@ -86,7 +86,7 @@ export class Reviews {
         });
       this.#metering.providerServed(reviewer.name);
       if (over !== undefined && over.scope !== 'attempt') {
-        const detail = formatExceededLimit(over, this.#state.active.spec.run);
+        const detail = formatExceededLimit(over, this.#state.active.spec);
         this.#stopping.stop('limit', detail, false);
         return this.#state.putTask({ ...requeued, detail });
       }

@@ -10,13 +10,8 @@
  * instead of a new attempt.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import {
-  allot,
-  type Allotment,
-  findExhaustedTime,
-  findExhaustedLimit,
-  formatExceededLimit,
-} from '../../../../core/budget/allowance.ts';
+import { allot, type Allotment, findExhaustedTime, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { currentUsageLimit } from '../../agents/core/rate-limits.ts';
@@ -266,8 +261,7 @@ export class Scheduler {
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
     const exceededLimit =
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
-    if (exceededLimit !== null)
-      return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(exceededLimit, run.spec.run) };
+    if (exceededLimit !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(exceededLimit, run.spec) };
     // The circuit breaker returns null if the agent may start, the time at which its pause ends, or 'give up'.
     const failing = this.#state.failing.admit(agent, now);
     if (failing === 'give up')

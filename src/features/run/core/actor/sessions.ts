@@ -46,6 +46,7 @@ export class RunSessions {
         base,
         planHash,
         limits,
+        ...(failOn === undefined ? {} : { failOn }),
         sandbox,
         tasks: tasks.length,
         asked: requestHash,
@@ -62,7 +63,7 @@ export class RunSessions {
    * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session only
    * serves a person's reply to one task, so other tasks that were given up are not retried.
    */
-  resume({ limits, policy, tipTree, standings, reply, only, by }: work.Resume): void {
+  resume({ limits, policy, tipTree, standings, reply, only, by, failOn }: work.Resume): void {
     if (this.#state.run === null) return;
     const { only: _earlier, ...run } = this.#state.run;
     const deadline = this.#state.now + limits.wallTime;

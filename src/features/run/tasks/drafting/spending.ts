@@ -3,7 +3,8 @@
  * counts towards the daily budget, a cost limit that all runs of the repository share.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { allot, type TaskUsage, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';

@@ -1,6 +1,6 @@
 /** Applies the `each` limits to the tests that run with a fault, so that a runaway mutant cannot use up the run's. */
 import { randomUUID } from 'node:crypto';
-import { formatProgramLimit } from '../../../../core/budget/allowance.ts';
+import { formatProgramLimit } from '../../../../core/budget/limit-text.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Account, Exec } from '../../../../runtime/embedded/exec.ts';
 
