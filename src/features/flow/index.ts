@@ -198,7 +198,7 @@ export { openStream } from './streams/stream-reader.ts';
 export { openSigner, type Operator } from './approvals/signer.ts';
 export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspection/inspect.ts';
-export type { withBasis } from './definition/usage.ts';
+export type { A_PRICE, CallUsage, ModelPricing, modelSpend, withBasis } from './definition/usage.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './definition/usage.ts';
 export {
   answerHash,

@@ -11,7 +11,8 @@ import type { AgentContext, Step, StepOptions } from '../flow/definition/context
 import { NonRetryableError } from '../flow/open.ts';
 import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
 import { failRunningStep, noteStepInput, runningStep } from '../flow/operations/step-runner.ts';
-import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/definition/usage.ts';
+import { A_PRICE, asObserved, asSeparate, modelSpend, type ModelUsage, type TokenPrice } from '../flow/definition/usage.ts';
+import { hasListPrice } from '../../shared/llm/model-prices.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
@@ -28,11 +29,15 @@ adapters.isLoaded = true;
 
 const CHARS_PER_TOKEN = 4;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
+const FREE: TokenPrice = { inputPerMillion: 0, outputPerMillion: 0 };
 
 /** How model and tool calls run. */
 export interface DurableOptions {
-  /** The model's prices, or a function that finds them by its id. A budget in dollars needs them. Default: only tokens are counted. */
-  readonly price?: TokenPrice | ((model: string) => TokenPrice | undefined);
+  /**
+   * The model's prices, a function that finds them by its id, or 0 for a free model. Default: the cost that the provider reports,
+   * or else the list price.
+   */
+  readonly price?: TokenPrice | 0 | ((model: string) => TokenPrice | undefined);
   /**
    * With `true` the model is asked to stream, and with `false` it is not, and nothing is written to the message's stream. Default:
    * `durable` streams if the SDK's call does, and everything else streams.
@@ -82,6 +87,7 @@ export interface ModelCall<T> {
   readonly pricePerImage?: number | undefined;
   readonly model: string;
   readonly provider?: string;
+  readonly baseUrl?: string | null | undefined;
   /** Used only to estimate the tokens if the provider reports no usage. */
   readonly prompt: unknown;
   /** The SDK's messages, with the instructions. */
@@ -96,15 +102,9 @@ export interface ModelCall<T> {
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
 const aContext = is.rule('the context of a handler', (ctx) => typeof (ctx as Partial<AgentContext> | null)?.step === 'function');
-const aPrice = is.shape<TokenPrice>({
-  inputPerMillion: is.required(is.number(0)),
-  outputPerMillion: is.required(is.number(0)),
-  cacheReadPerMillion: is.number(0),
-  cacheWritePerMillion: is.number(0),
-});
 
 export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> = {
-  price: (value, name) => (typeof value === 'function' ? null : aPrice(value, name)),
+  price: (value, name) => (typeof value === 'function' || value === 0 ? null : A_PRICE(value, name)),
   stream: is.boolean,
   recordPrompts: is.boolean,
   modelStep: anObject,
@@ -222,9 +222,8 @@ export class DurableCalls {
       return isShown ? this.#write(chunk) : Promise.resolve();
     };
     const spend = (usage: ModelUsage, images = 0, isEstimate = false): void => {
-      const cost = aiUsage(usage, price);
-      const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
-      withBasis(charged, { hasPrice: price !== undefined, isEstimate });
+      const cost = modelSpend(usage, { ...call, price }, isEstimate);
+      const charged = Object.assign(cost, { usd: cost.usd + images * (call.pricePerImage ?? 0) });
       this.#ctx.spend(call.step === undefined ? asSeparate(charged) : asObserved(charged));
     };
     const signal = combineSignals(stepSignal, call.signal);
@@ -252,8 +251,7 @@ export class DurableCalls {
   /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
   meter(model: string): (usage: ModelUsage) => void {
     const price = this.#findPrice({ model });
-    return (usage) =>
-      this.#ctx.spend(asSeparate(withBasis({ ...aiUsage(usage, price), model }, { hasPrice: price !== undefined })));
+    return (usage) => this.#ctx.spend(asSeparate(modelSpend(usage, { model, price })));
   }
 
   /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
@@ -355,14 +353,15 @@ export class DurableCalls {
     return written;
   }
 
-  #findPrice({
-    model,
-    kind,
-    pricePerImage,
-  }: Pick<ModelCall<unknown>, 'model' | 'kind' | 'pricePerImage'>): TokenPrice | undefined {
-    const found = this.#givenPrice(model);
-    const [option, given] = kind === 'image' ? ['pricePerImage', pricePerImage] : ['price', found];
-    const error = given === undefined ? this.#missingPrice(model, option) : undefined;
+  /** The user's price. Throws under a budget in dollars if the model has no list price either. */
+  #findPrice(
+    call: Pick<ModelCall<unknown>, 'model' | 'provider' | 'baseUrl' | 'kind' | 'pricePerImage'>,
+  ): TokenPrice | undefined {
+    const { model, kind, pricePerImage } = call;
+    // A price for each image replaces the list price of its tokens.
+    const found = this.#givenPrice(model) ?? (pricePerImage === undefined ? undefined : FREE);
+    const isPriced = kind === 'image' ? pricePerImage !== undefined : found !== undefined || hasListPrice(call);
+    const error = isPriced ? undefined : this.#missingPrice(model, kind === 'image' ? 'pricePerImage' : 'price');
     if (error === undefined) return found;
     if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
     throw error;
@@ -370,8 +369,9 @@ export class DurableCalls {
 
   #givenPrice(model: string): TokenPrice | undefined {
     const { price } = this.#options;
+    if (price === 0) return FREE;
     const found = typeof price === 'function' ? price(model) : price;
-    if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
+    if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, A_PRICE);
     return found;
   }
 

@@ -1,9 +1,8 @@
 /** The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its validation. */
-import { checkArgument, InvalidDataError, is } from '../../../core/kernel/index.ts';
+import { checkArgument, InvalidDataError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
 import { findInvalidSpend, type Spend, type SpendDetails } from '../core/limits/budgets.ts';
-
-const MILLION = 1e6;
+import { type ModelSource, priceCall } from '../../../shared/llm/model-prices.ts';
 
 /** The fields of the AI SDK's `LanguageModelUsage` that `aiUsage` reads. */
 export interface ModelUsage {
@@ -31,11 +30,22 @@ export interface TokenPrice {
   readonly cacheWritePerMillion?: number;
 }
 
+/** The usage of one call, with the fields in which a provider may state its cost. */
+export interface CallUsage extends ModelUsage {
+  readonly raw?: unknown;
+  readonly providerMetadata?: unknown;
+}
+
+/** A model, with the user's price for it. */
+export interface ModelPricing extends ModelSource {
+  readonly price?: TokenPrice | undefined;
+}
+
 const A_USAGE = is.rule(
   "the usage of an AI SDK result, with inputTokens and outputTokens (await a stream's usage first)",
   (value) => typeof value === 'object' && value !== null && ('inputTokens' in value || 'outputTokens' in value),
 );
-const A_PRICE = is.shape<TokenPrice>({
+export const A_PRICE: OptionRule = is.shape<TokenPrice>({
   inputPerMillion: is.required(is.number(0)),
   outputPerMillion: is.required(is.number(0)),
   cacheReadPerMillion: is.number(0),
@@ -54,23 +64,49 @@ const A_PRICE = is.shape<TokenPrice>({
 export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> & SpendReport {
   checkArgument('aiUsage', 'usage', usage, A_USAGE);
   checkArgument('aiUsage', 'price', price, is.optional(A_PRICE));
+  return modelSpend(usage, { model: '', price });
+}
+
+/** The report of one model call, priced by `priceCall`. `isEstimate`: the tokens are estimated. */
+export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate = false): Required<Spend> & SpendReport {
+  const { model, provider, baseUrl, price } = pricing;
   const input = acceptTokenCount('inputTokens', usage.inputTokens);
   const output = acceptTokenCount('outputTokens', usage.outputTokens);
   const tokens = Math.max(input + output, acceptTokenCount('totalTokens', usage.totalTokens));
-  const counts = { tokens, inputTokens: input, outputTokens: output };
-  if (price === undefined) return { ...counts, usd: 0 };
-  const read = acceptTokenCount('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
-  const written = acceptTokenCount('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
-  const {
-    inputPerMillion,
-    outputPerMillion,
-    cacheReadPerMillion = inputPerMillion,
-    cacheWritePerMillion = inputPerMillion,
-  } = price;
-  const inputCost =
-    Math.max(0, input - read - written) * inputPerMillion + read * cacheReadPerMillion + written * cacheWritePerMillion;
-  // Some providers count reasoning only in the total, and bill it as output.
-  return { ...counts, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
+  const counts = {
+    input,
+    // Some providers count reasoning only in the total, and bill it as output.
+    output: tokens - input,
+    cacheRead: acceptTokenCount('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens),
+    cacheWrite: acceptTokenCount('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens),
+    // The user's `cacheWritePerMillion` is the price of every write.
+    cacheWriteHour: price === undefined ? amountAt(usage.raw, 'cache_creation', 'ephemeral_1h_input_tokens') : 0,
+  };
+  const rates = price && {
+    input: price.inputPerMillion,
+    output: price.outputPerMillion,
+    cacheRead: price.cacheReadPerMillion,
+    cacheWrite: price.cacheWritePerMillion,
+  };
+
+  const cost = priceCall({ model, provider, baseUrl, tokens: counts, rates, reportedUsd: reportedCost(usage) });
+  const names = { ...(model && { model }), ...(provider && { provider }) };
+  const report = { tokens, inputTokens: input, outputTokens: output, usd: cost?.usd ?? 0, ...names };
+  withBasis(report, { hasPrice: cost !== null, isEstimate: isEstimate || cost?.isEstimate === true });
+  return report;
+}
+
+/** The cost that OpenRouter or Vercel's AI Gateway states. With the user's own key for the provider, that is only their fee or 0. */
+function reportedCost({ raw, providerMetadata }: CallUsage): number | undefined {
+  if (Reflect.get(Object(raw) as object, 'is_byok') === true) return undefined;
+  return amountAt(raw, 'cost') ?? amountAt(providerMetadata, 'gateway', 'cost');
+}
+
+/** The positive number at a path in a provider's response. */
+function amountAt(data: unknown, ...path: readonly string[]): number | undefined {
+  const value = path.reduce((parent, key) => Reflect.get(Object(parent) as object, key) as unknown, data);
+  const amount = typeof value === 'number' || typeof value === 'string' ? Number(value) : 0;
+  return amount > 0 && amount < 1e9 ? amount : undefined;
 }
 
 /** For the two views of a step's calls: the amount that it has counted and the other has not. */

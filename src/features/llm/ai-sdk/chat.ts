@@ -20,9 +20,9 @@ import { checkToolSteps, type DurableCallOptions } from './settings.ts';
  * and tool call is a stored step, as with `durable`. The agent keeps the history of each chat as its state. Serve it with
  * `chatHandler`. A tool without `execute` runs in the browser, and the turn waits for the page's `addToolOutput`.
  *
- * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and there is no `price`.
+ * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and its model has no known price.
  * @example
- * const support = chatAgent('support', { model, instructions, tools: { refund } }, { price, budget: { usd: 5 } });
+ * const support = chatAgent('support', { model, instructions, tools: { refund } }, { budget: { usd: 5 } });
  */
 export function chatAgent<Tools extends ToolSet = {}>(
   name: string,
@@ -38,6 +38,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
+    model: typeof settings === 'function' ? undefined : settings.model,
     format: HISTORY,
     userItem: userMessage,
     async answer({ history: messages, message, ctx, options: own, hooks, client }) {

@@ -21,6 +21,7 @@ import {
   toParts,
 } from './responses.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';
+import { modelSource } from '../../../shared/llm/model-source.ts';
 
 /** The settings that decide how a response is read and what is stored of it. */
 export interface ResponseSettings {
@@ -48,6 +49,7 @@ export function durableModel(
     const stored: Response = await calls.model({
       model: model.modelId,
       provider: model.provider,
+      baseUrl: modelSource(model).baseUrl,
       prompt: [params.prompt, params.tools],
       messages: params.prompt,
       signal: params.abortSignal,
@@ -64,7 +66,7 @@ export function durableModel(
           response: storedMetadata(response, include?.responseBody === true),
           ...(isStreamed && parts && { parts }),
         };
-        return { output, usage: toModelUsage(output.usage) };
+        return { output, usage: toModelUsage(output.usage, output.providerMetadata) };
       },
     });
     expectDurableCall(model.modelId, toModelUsage(stored.usage));

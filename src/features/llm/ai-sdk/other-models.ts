@@ -4,6 +4,7 @@ import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import { defaultProvider, storedMetadata } from './model.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';
+import { modelSource } from '../../../shared/llm/model-source.ts';
 
 /** A step stores at most 16 MiB. That holds this many vectors of 4,096 numbers. */
 const EMBEDDINGS_PER_STEP_MAX = 128;
@@ -19,6 +20,7 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
           kind: 'embedding',
           model: model.modelId,
           provider: model.provider,
+          baseUrl: modelSource(model).baseUrl,
           prompt: params.values,
           messages: [],
           signal: params.abortSignal,

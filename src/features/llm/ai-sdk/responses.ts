@@ -4,7 +4,7 @@
  */
 import type { wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { ModelUsage } from '../../flow/definition/usage.ts';
+import type { CallUsage } from '../../flow/definition/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse, isModelRetryable } from '../retries.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';
@@ -36,9 +36,9 @@ export interface ChunkTimeouts {
   readonly chunkMs?: number | undefined;
 }
 
-export function toModelUsage({ inputTokens: input, outputTokens }: Output['usage']): ModelUsage {
+export function toModelUsage({ inputTokens: input, outputTokens, raw }: Output['usage'], providerMetadata?: unknown): CallUsage {
   const inputTokenDetails = { cacheReadTokens: input.cacheRead, cacheWriteTokens: input.cacheWrite };
-  return { inputTokens: input.total, outputTokens: outputTokens.total, inputTokenDetails };
+  return { inputTokens: input.total, outputTokens: outputTokens.total, inputTokenDetails, raw, providerMetadata };
 }
 
 export async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Response> {

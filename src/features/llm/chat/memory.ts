@@ -23,7 +23,7 @@ const EXTRACTION_STEP = { maxAttempts: 2, backoff: { initialMs: 1000, maxMs: 100
 
 /** How a chat agent extracts facts. `Model` is a model of the agent's SDK. */
 export interface ChatMemoryOptions<Model> extends Pick<DurableOptions, 'price'> {
-  /** A model that supports structured output. A budget in dollars then needs its `price`. Default: the chat's model. */
+  /** A model that supports structured output. It has its own `price`. Default: the chat's model. */
   readonly model?: Model;
   /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */
   readonly instructions?: string;
@@ -133,7 +133,7 @@ export class TurnMemory {
     const { model, instructions } = this.#options;
     const modelPrice = extractionPrice(this.#options, price);
     // The prompt quotes the recalled memories, which must stay out of the journal.
-    const options = { ...(modelPrice && { price: modelPrice }), recordPrompts: false };
+    const options = { ...(modelPrice !== undefined && { price: modelPrice }), recordPrompts: false };
     const warn = (text: string): void => process.emitWarning(`the chat turn ${ctx.message.id} ${text}`, 'SkeinWarning');
     try {
       const extracted = await extractFacts({

@@ -28,9 +28,9 @@ export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentIn
  * Defines an agent that holds conversations, from an `Agent` of the SDK. Each turn starts at that agent and runs as with `durableRun`.
  * The SDK's context defaults to the turn's `ChatMessage`. The history is the agent's state for each chat. Serve it with `chatHandler`.
  *
- * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and there is no `price`.
+ * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and its model has no known price.
  * @example
- * const support = chatAgent('support', new Agent({ name: 'Support', tools: [refund] }), { price, budget: { usd: 5 } });
+ * const support = chatAgent('support', new Agent({ name: 'Support', tools: [refund] }), { budget: { usd: 5 } });
  */
 export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: AgentChatOptions & ChatLimits = {}): ChatAgent {
   if (typeof agent !== 'function') checkArgument('chatAgent', 'agent', agent, anSdkAgent);
@@ -38,6 +38,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
   claimForAll(options?.context);
   return defineChat<AgentInputItem, AgentChatOptions>(name, options, {
     rules: { ...RUN_RULES, clientTools: is.listOf(is.text) },
+    model: typeof agent === 'function' ? undefined : agent.model || options?.runner?.model,
     format: HISTORY,
     userItem,
     async answer({ history, message, ctx, options: { clientTools = [], ...own }, hooks: givenHooks, client }) {

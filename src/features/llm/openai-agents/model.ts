@@ -15,6 +15,7 @@ import { withoutStandIns } from './changed-tools.ts';
 import { plainRun } from './nested-runs.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
+import { modelSource } from '../../../shared/llm/model-source.ts';
 
 type Response = Omit<ModelResponse, 'usage'> & { readonly usage: object };
 
@@ -129,13 +130,14 @@ export function countedModel(scope: RunScope, named: NamedModel, step: Step): Mo
 
 function callModel<T extends Response>(
   { calls }: RunScope,
-  { name }: NamedModel,
+  { name, model }: NamedModel,
   request: ModelRequest,
   step: Step | undefined,
   run: (attempt: ModelAttempt) => Promise<T>,
 ): Promise<T> {
   return calls.model<T>({
     model: name,
+    baseUrl: modelSource(model).baseUrl,
     prompt: [request.systemInstructions, request.input, request.tools],
     messages: [
       { role: 'system', content: request.systemInstructions ?? '' },
