@@ -46,7 +46,6 @@ export class RunSessions {
         base,
         planHash,
         limits,
-        ...(failOn === undefined ? {} : { failOn }),
         sandbox,
         tasks: tasks.length,
         asked: requestHash,
@@ -74,6 +73,7 @@ export class RunSessions {
       spec: {
         ...run.spec,
         limits,
+        ...(failOn === undefined ? {} : { failOn }),
         agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
       },
       // Work resumes at once, even if the previous stop is still cancelling activities. Those are retried when they report their
