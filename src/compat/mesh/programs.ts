@@ -181,7 +181,7 @@ export class MeshPrograms {
     // so that the prompt does not contain it twice.
     const task = { ...work.WITHOUT_GOAL, ...UNUSED_TASK_FIELDS, id: `job-${job}`, title: text.trim(), text };
     const payload = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
-    const done = await this.#spending.run(program.name, io.signal, (budget) =>
+    const done = await this.#spending.run({ ...payload, agent: program }, io.signal, (budget) =>
       this.#runProgram({ ...payload, agent: program, budget }, { ...io, exec }),
     );
     if (typeof done === 'string') return refused(done);
@@ -215,7 +215,8 @@ export class MeshPrograms {
     },
     watch: () => Promise.resolve(() => Promise.resolve([])),
     prompt: ({ text }) => text,
-    meter: (task, agent, budget) => this.#spending.meter.begin(task, agent, budget),
+    onUsage: async ({ task }, usage) => this.#spending.onUsage(task.id, usage),
+    meter: (payload) => this.#spending.meter.begin(payload),
   });
 }
 

@@ -9,6 +9,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { Meter } from '../../shared/agents/index.ts';
 import { allot, type TaskUsage, type Spender, findExhaustedLimit, formatExceededLimit } from '../../core/budget/index.ts';
+import { agentNamed, runningDraws, spendingCap } from '../../core/budget/draws.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../platform/default-limits.ts';
 import type { Allowances } from '../../platform/types.ts';
 
@@ -33,24 +34,19 @@ export class Spending {
   readonly meter: Meter;
   readonly #limits: work.Limits;
   readonly #agents: work.AgentSpec[];
-  /**
-   * The running jobs, and the finished ones that reported usage. They have the form of a run's tasks, because `allot`, which
-   * divides a run's budget, expects that.
-   */
-  #attempts: TaskUsage[] = [];
+  /** The jobs, in the form of a run's tasks. Finished ones are kept if they used anything. */
+  readonly #running = new Map<string, TaskUsage>();
+  readonly #finished: TaskUsage[] = [];
   #used: Readonly<Record<string, work.Used>> = {};
 
   constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NO_ALLOWANCES }: ProgramLimits) {
-    const { all, ...others } = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
+    const merged = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
     const concurrency = agentsMax ?? DEFAULT_CONCURRENCY;
-    // Treat the default overall cost limit (`all.cost`) like an explicit `costMax`. Programs then reserve their share of it
-    // before they start, so that concurrent programs cannot exceed it together.
-    const costLimits = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
-    this.#limits = { agentsMax: concurrency, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...costLimits };
+    this.#limits = { agentsMax: concurrency, checksMax: 1, attemptsMax: 1, wallTime: 0, costMax, ...merged };
     // A program that never reports its cost (`usage: 'none'`) gets a price of 0. It then reserves no budget, and so does not
     // block those that do.
     this.#agents = agents.map((agent) => ({ ...agent, attemptPrice: agent.attemptPrice ?? (agent.usage === 'none' ? 0 : null) }));
-    this.meter = new Meter('mesh', this.#limits, {});
+    this.meter = new Meter('mesh', this.#limits, {}, () => ({ run: this.#spender, draws: runningDraws(this.#spender, this.#running.values()) }));
   }
 
   /** The current concurrency limit. It is lowered after a program was stopped to free resources for the others. */
@@ -63,7 +59,7 @@ export class Spending {
    * prevents the start, returns a message that names the limit. Rejects if `signal` aborts the wait.
    */
   async run(
-    agent: string,
+    { task, fence, agent: { name: agent } }: Pick<work.AgentPayload, 'task' | 'fence' | 'agent'>,
     signal: AbortSignal,
     program: (budget: number | null) => Promise<work.AgentResult>,
   ): Promise<work.AgentResult | string> {
@@ -73,16 +69,25 @@ export class Spending {
       await after(POLL_MS, undefined, { signal });
     }
     if (allotted.kind === 'over') return this.describeLimit(allotted.over);
-    const attempt = { agent, budget: allotted.budget, cost: null, endedAt: null, durationMs: null };
-    const running: TaskUsage = { state: 'working', attempts: [attempt] };
-    this.#attempts.push(running);
+
+    const spec = agentNamed(this.#spender.spec, agent)!;
+    const budget = spendingCap(this.#spender, runningDraws(this.#spender, this.#running.values()), spec);
+    const attempt = { agent, fence, budget: allotted.budget, cost: null, endedAt: null, durationMs: null };
+    this.#running.set(task.id, { spec: task, state: 'working', attempts: [attempt] });
     let result: work.AgentResult | null = null;
     try {
-      return (result = await program(allotted.budget));
+      return (result = await program(budget));
     } finally {
-      this.#attempts = this.#attempts.filter((each) => each !== running);
-      if (result !== null) this.#recordUsage(agent, result);
+      const usage = result ?? this.#running.get(task.id)?.metered;
+      this.#running.delete(task.id);
+      this.#recordUsage(spec, usage, result !== null && result.over === undefined);
     }
+  }
+
+  /** Records what a running job has used so far. */
+  onUsage(job: string, metered: work.AgentUsage): void {
+    const running = this.#running.get(job);
+    if (running !== undefined) this.#running.set(job, { ...running, metered });
   }
 
   /** Describes the limit that stopped a program. */
@@ -90,25 +95,28 @@ export class Spending {
     return formatExceededLimit(over, 'mesh', LIMIT_LABELS);
   }
 
-  /** Decides whether a program gets a budget now, must `wait`, or is `over` a limit. */
-  #allotBudget(agent: string): ReturnType<typeof allot> {
+  get #spender(): Spender {
     const spent = Object.values(this.#used).reduce((all, { cost }) => all + cost, 0);
-    const spec = { run: 'mesh', limits: this.#limits, agents: this.#agents };
-    const spender: Spender = { spec, used: this.#used, spent };
-    const over = findExhaustedLimit(spender, agent);
-    if (over !== null) return { kind: 'over', over };
-    const running = this.#attempts.filter(({ state }) => state === 'working');
-    const runningOfAgent = running.filter(({ attempts }) => attempts[0]!.agent === agent).length;
-    if (runningOfAgent >= (this.#limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity)) return { kind: 'wait' };
-    return allot(spender, this.#attempts, agent, Math.max(1, this.#limits.agentsMax - running.length));
+    return { spec: { run: 'mesh', limits: this.#limits, agents: this.#agents }, used: this.#used, spent };
   }
 
-  /** Adds a finished job's cost and tokens to the totals. */
-  #recordUsage(agent: string, { durationMs, ...usage }: work.AgentResult): void {
-    const cost = usage.cost ?? 0;
-    const tokens = usage.tokens ?? 0;
+  /** Decides whether a program may start now, must `wait`, or is `over` a limit. */
+  #allotBudget(agent: string): ReturnType<typeof allot> {
+    const over = findExhaustedLimit(this.#spender, agent);
+    if (over !== null) return { kind: 'over', over };
+    const running = [...this.#running.values()];
+    const runningOfAgent = running.filter(({ attempts }) => attempts[0]!.agent === agent).length;
+    if (runningOfAgent >= (this.#limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity)) return { kind: 'wait' };
+    return allot(this.#spender, [...this.#finished, ...running], agent);
+  }
+
+  /** Adds an ended job's cost and tokens to the totals. */
+  #recordUsage({ name: agent, attemptPrice }: work.AgentSpec, usage: TaskUsage['metered'], isComplete: boolean): void {
+    const cost = usage?.cost ?? attemptPrice ?? 0;
+    const tokens = usage?.tokens ?? 0;
     if (cost + tokens === 0) return;
-    this.#attempts.push({ state: 'landed', attempts: [{ agent, budget: null, cost, endedAt: performance.now(), durationMs }] });
+    const attempt = { agent, cost, endedAt: performance.now(), durationMs: 0 };
+    this.#finished.push({ state: 'landed', attempts: [isComplete ? attempt : { ...attempt, outcome: 'interrupted' }] });
     const before = this.#used[agent] ?? { cost: 0, tokens: 0 };
     this.#used = { ...this.#used, [agent]: { cost: before.cost + cost, tokens: before.tokens + tokens } };
   }

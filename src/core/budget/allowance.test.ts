@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
 import { allot, findExhaustedTime, findExhaustedLimit } from './allowance.ts';
+import { runningDraws, spendingCap } from './draws.ts';
 import { formatExceededLimit } from './limit-text.ts';
 
 const run = (used: work.RunRecord['used'], limits: Partial<work.Limits>): work.RunRecord =>
@@ -52,53 +53,67 @@ describe('before the next attempt', () => {
     const ended = [codex, codex, gemini];
     const go = { kind: 'go', budget: null };
     const own = of({ agents: [{ name: 'codex', tokens: 1000 }] });
-    expect(allot(own, ended, 'codex', 4)).toEqual(go);
-    expect(allot(own, [...ended, task('codex', null)], 'codex', 4)).toEqual({ kind: 'wait' });
-    expect(allot(own, [...ended, task('codex', null)], 'gemini', 4)).toEqual(go);
+    expect(allot(own, ended, 'codex')).toEqual(go);
+    expect(allot(own, [...ended, task('codex', null)], 'codex')).toEqual({ kind: 'wait' });
+    expect(allot(own, [...ended, task('codex', null)], 'gemini')).toEqual(go);
     const all = of({ all: { tokens: 900 } });
-    expect(allot(all, ended, 'gemini', 4)).toEqual(go);
-    expect(allot(all, [...ended, task('gemini', null), task('gemini', null)], 'gemini', 4)).toEqual({ kind: 'wait' });
-    const over = allot(all, ended, 'codex', 4);
+    expect(allot(all, ended, 'gemini')).toEqual(go);
+    expect(allot(all, [...ended, task('gemini', null), task('gemini', null)], 'gemini')).toEqual({ kind: 'wait' });
+    const over = allot(all, ended, 'codex');
     expect(over.kind === 'over' && formatExceededLimit(over.over, '12')).toBe(
       'run 12 has 200 tokens left of 900, too little for one more attempt; continue with skein resume 12 --limit run.tokens=1800 --yes',
     );
   });
+});
 
-  it('money is reserved for what runs, so that no limit is passed: a price, or a share of the rest', () => {
-    const limits = { costMax: 10e6, agents: [{ name: 'claude', cost: 6e6 }] };
-    const agents = [
-      { name: 'claude', attemptPrice: null, usage: 'claude-stream-json' },
-      { name: 'script', attemptPrice: 4e6, usage: 'none' },
-      { name: 'aider', attemptPrice: null, usage: 'aider-text' },
-    ];
-    const spent = { ...run({ claude: { cost: 2e6, tokens: 0 } }, limits), spent: 2e6 };
-    const now = { ...spent, spec: { ...spent.spec, agents } } as unknown as work.RunRecord;
-    const task = (state: string, agent: string, more: object): work.TaskRecord =>
-      ({ state, attempts: [{ agent, cost: null, ...more }] }) as unknown as work.TaskRecord;
-    const ended = (cost: number) => task('landed', 'claude', { cost });
-    const works = (agent: string, budget: number) => task('working', agent, { budget });
+describe('the cost limit', () => {
+  const agents = [
+    { name: 'claude', attemptPrice: null, usage: 'claude-stream-json' },
+    { name: 'aider', attemptPrice: null, usage: 'aider-text' },
+    { name: 'codex', attemptPrice: 4e6, usage: 'codex-jsonl' },
+    { name: 'paid', attemptPrice: 4e6, usage: 'none' },
+    { name: 'script', attemptPrice: null, usage: 'none' },
+  ];
+  const task = (state, agent, attempt, metered = null) => ({ state, metered, attempts: [{ agent, cost: null, ...attempt }] });
+  const ended = (agent, cost) => task('landed', agent, { cost });
+  const running = (agent, budget, cost = null) => task('working', agent, { budget }, { cost });
 
-    expect(allot(now, [], 'claude', 4)).toEqual({ kind: 'go', budget: 1e6 });
-    expect(allot(now, [ended(0.8e6)], 'claude', 4)).toEqual({ kind: 'go', budget: 1.6e6 }); // fewer at once, each with enough
-    expect(allot(now, [works('claude', 3e6), ended(2e6), ended(0.9e6)], 'claude', 4)).toEqual({ kind: 'go', budget: 1e6 }); // the rest
-    expect(allot(now, [works('claude', 4e6)], 'claude', 4)).toEqual({ kind: 'wait' });
-    expect(allot(now, [works('claude', 3.5e6), ended(0.6e6)], 'claude', 4)).toEqual({ kind: 'wait' }); // 0.5 would end nothing
-    expect(allot(now, [works('claude', 4e6)], 'script', 4)).toEqual({ kind: 'go', budget: 4e6 });
-    expect(allot(now, [works('claude', 4.5e6)], 'script', 4)).toEqual({ kind: 'wait' });
-    const aider = (name: string, cost: number) => task('landed', name, { cost });
-    const rest = { ...now, spent: 8e6 };
-    expect(allot(rest, [aider('aider', 1.9e6), aider('aider', 0.2e6)], 'aider', 4)).toEqual({ kind: 'go', budget: 2e6 });
-    expect(allot(rest, [aider('aider', 2.1e6), aider('aider', 0.2e6)], 'aider', 4)).toMatchObject({ kind: 'over' }); // it could pass the cap
-    expect(allot(rest, [aider('claude', 2.1e6), aider('claude', 0.2e6)], 'claude', 4)).toEqual({ kind: 'go', budget: 2e6 }); // it stops there
-    const over = allot({ ...now, spent: 7e6 }, [], 'script', 4);
-    expect(over).toMatchObject({ kind: 'over', over: { scope: 'run', used: 7e6, max: 10e6 } });
-    expect(over.kind === 'over' && formatExceededLimit(over.over, '12')).toMatch(
-      /^run 12 has 3\.00 USD left of 10\.00 USD, too little for one/,
-    );
-    const free = { ...now, spec: { ...now.spec, limits: { each: { cost: 3e6 } } } } as unknown as work.RunRecord;
-    expect(allot({ ...free, spec: { ...free.spec, limits: { ...free.spec.limits, costMax: null } } }, [], 'claude', 9)).toEqual({
-      kind: 'go',
-      budget: 3e6,
+  describe.each([
+    ['by default', { costMax: null, all: { cost: 10e6 } }],
+    ['if it is set', { costMax: 10e6 }],
+  ])('%s', (_, limits) => {
+    const after = (spent) => ({ spec: { run: '12', limits, agents }, spent });
+
+    it('starts agents of unknown cost together, and gives each what is left', () => {
+      const tasks = [running('claude', null, 3e6), running('script', null)];
+      expect(allot(after(2e6), tasks, 'claude')).toEqual({ kind: 'go', budget: null });
+      expect(allot(after(2e6), tasks, 'script')).toEqual({ kind: 'go', budget: null });
+      expect(spendingCap(after(2e6), runningDraws(after(2e6), tasks), agents[0])).toBe(5e6);
+    });
+
+    it('starts no attempt with the money that running ones are expected to need', () => {
+      const tasks = [ended('claude', 2e6), ended('claude', 3e6), running('claude', 2.5e6, 1e6)];
+      expect(allot(after(5e6), tasks, 'claude')).toEqual({ kind: 'go', budget: 2.5e6 });
+      expect(allot(after(5e6), [...tasks, running('claude', 2.5e6)], 'claude')).toEqual({ kind: 'wait' });
+    });
+
+    it.each(['paid', 'codex'])('reserves the flat price of %s before its attempt starts', (agent) => {
+      const preparing = task('preparing', agent, { budget: 4e6 });
+      expect(allot(after(2e6), [preparing], agent)).toEqual({ kind: 'go', budget: 4e6 });
+      expect(allot(after(3e6), [preparing], agent)).toEqual({ kind: 'wait' });
+      expect(allot(after(7e6), [], agent)).toMatchObject({ kind: 'over', over: { scope: 'run', used: 7e6, max: 10e6 } });
+      expect(spendingCap(after(0), runningDraws(after(0), [preparing]), agents[0])).toBe(6e6);
+    });
+
+    it('needs the highest cost so far for an agent that takes no budget, and the lowest for one that does', () => {
+      expect(allot(after(8e6), [ended('aider', 2.1e6), ended('aider', 0.2e6)], 'aider').kind).toBe('over');
+      expect(allot(after(8e6), [ended('claude', 2.1e6), ended('claude', 0.2e6)], 'claude').kind).toBe('go');
+    });
+
+    it('continues interrupted work with less than a whole attempt costs', () => {
+      expect(allot(after(8e6), [ended('claude', 5e6)], 'claude').kind).toBe('over');
+      expect(allot(after(8e6), [ended('claude', 5e6)], 'claude', 'continuation').kind).toBe('go');
+      expect(allot(after(10e6), [ended('claude', 5e6)], 'claude', 'continuation').kind).toBe('over');
     });
   });
 });

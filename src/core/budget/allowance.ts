@@ -6,31 +6,12 @@
 import { estimateFlag } from '../kernel/cost-estimate.ts';
 import { AGENT_FORMATS } from '../protocol/runs/run-options.ts';
 import type { work } from '../contracts/index.ts';
+import { agentNamed, costBalances, flatPrice, runningDraws, type Spender, type TaskUsage } from './draws.ts';
+
+export { agentNamed, type Spender, type TaskUsage };
 
 /**
- * The party that the limits apply to: a run, or the agent programs of a mesh. `used` has each agent's cost and tokens so far, and
- * `spent` is the total cost. The fields of `spec.limits` apply to:
- * - `each`: one attempt.
- * - `agents`: all attempts of a named agent.
- * - `all` and `costMax`: the whole run.
- */
-export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
-  readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
-}
-type AttemptUsage = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
-  Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost' | 'lane'>>;
-/**
- * The fields needed from a task. A run may have a *reviewer*, an agent that reads each diff. The field `reviewer` is set while
- * this task's change awaits that review.
- */
-export interface TaskUsage {
-  readonly state: work.TaskState;
-  readonly reviewer?: work.TaskRecord['reviewer'];
-  readonly attempts: readonly AttemptUsage[];
-}
-
-/**
- * The first cost or token limit that is exhausted for this agent or for the run, or null if the agent may start. A `work.Over`
+ * The first cost or token limit of this agent, or token limit of the run, that is exhausted, or null if the agent may start. A `work.Over`
  * describes an exceeded limit: whose it is (`scope` and `who`), the resource (`what`), and the amounts `used` and `max`.
  */
 export function findExhaustedLimit(run: Spender, agent: string): work.Over | null {
@@ -40,7 +21,7 @@ export function findExhaustedLimit(run: Spender, agent: string): work.Over | nul
   const all = Object.values(used).reduce(sum, NO_USAGE);
   return (
     findExceededLimit('agent', agent, agentLimit, used[agent] ?? NO_USAGE) ??
-    findExceededLimit('run', run.spec.run, limits.all, all)
+    findExceededLimit('run', run.spec.run, { tokens: limits.all?.tokens ?? Infinity }, all)
   );
 }
 
@@ -58,74 +39,58 @@ export function findExhaustedTime({ deadline, spec: { limits } }: work.RunRecord
  * The answer to whether another attempt may start: now (`go`), later (`wait`), or not at all because a limit is reached (`over`).
  */
 export type Allotment =
-  /** The attempt may start, with `budget` reserved for it until it ends. Null if there is no cost limit. */
+  /** The attempt may start, with `budget` reserved for it until it ends. Null if nothing is known of its cost. */
   | { readonly kind: 'go'; readonly budget: number | null }
   /** Running attempts have reserved the rest of the limit, and may release some of it when they end. */
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
-const COST_HEADROOM = 2; // an attempt may cost this many times the most expensive one so far
+/** A `review` is by the run's reviewer, which may have the name of another agent. A `continuation` finishes interrupted work. */
+export type Purpose = 'attempt' | 'continuation' | 'review';
 
 /**
- * Decides whether one more attempt of this agent may start, and with which budget.
- * - An agent that reports no cost gets its declared price (`attemptPrice`), if it has one.
- * - Any other agent gets an equal share of what is neither spent nor reserved, divided among the `slots` attempts that may start
- * now. A smaller share than twice the cost of its most expensive attempt is raised to that amount, even if fewer attempts can
- * then run at once.
- *
- * Set `isReviewer` for the run's reviewer, which may have the same name as another agent.
+ * Decides whether one more attempt of this agent may start. It reserves its flat price, or else the mean cost of the agent's
+ * attempts so far. It waits while the running attempts are expected to need that money, so that they can finish.
  */
-export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, slots: number, isReviewer = false): Allotment {
+export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, purpose: Purpose = 'attempt'): Allotment {
   const tokenVerdict = checkTokenLimits(run, tasks, agent);
   if (tokenVerdict !== null) return tokenVerdict;
-  const { agents = [], costMax, each } = run.spec.limits;
-  const { attemptPrice = null, usage = 'none' } = (isReviewer ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
-  const price = usage === 'none' ? attemptPrice : null;
-  let reservedByAgent = 0;
-  let reservedByAll = 0;
-  let highestCost = attemptPrice ?? 0;
-  let lowestCost = Infinity;
-  // Add up the budgets that running attempts and reviews have reserved, and find this agent's highest and lowest cost so far.
-  for (const { state, attempts, reviewer } of tasks) {
-    reservedByAll += reviewer?.budget ?? 0;
-    if (run.spec.reviewer?.name === agent) reservedByAgent += reviewer?.budget ?? 0;
-    for (const { agent: by, cost: paid, reviewCost = null, outcome } of attempts) {
-      const cost = isReviewer ? reviewCost : by === agent ? paid : null;
-      if (cost === null || cost === 0) continue;
-      highestCost = Math.max(highestCost, cost);
-      // An interrupted attempt does not show what a complete one costs.
-      if (outcome !== 'interrupted') lowestCost = Math.min(lowestCost, cost);
-    }
-    // The budget of an attempt is reserved until its agent has ended. Only an early attempt has a state of its own.
-    for (const attempt of attempts) {
-      const progress = attempt === attempts.at(-1) ? state : attempt.lane?.state;
-      if (progress !== 'preparing' && progress !== 'working') continue;
-      reservedByAll += attempt.budget ?? 0;
-      if (attempt.agent === agent) reservedByAgent += attempt.budget ?? 0;
-    }
+
+  const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
+  const costs = completeCosts(tasks, agent, purpose);
+  const price = flatPrice(spec);
+  const mean = costs.length === 0 ? null : Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
+  const expected = mean ?? spec?.attemptPrice ?? null;
+  const needed = price ?? minimumBudget(spec, purpose === 'continuation' ? [] : costs);
+
+  for (const { limit, held, draws } of costBalances(run, runningDraws(run, tasks), agent)) {
+    const left = limit.max - limit.used;
+    const mayBeReleased = draws.some(({ reserved }) => reserved > 0);
+    const isShort = price === 0 ? left < 0 : left - held < Math.max(needed, expected ?? 0);
+    if (mayBeReleased && isShort) return { kind: 'wait' };
+    if (left < needed) return { kind: 'over', over: limit };
   }
-  const agentLimit = agents.find(({ name }) => name === agent)?.cost ?? null;
-  const limits = [
-    { scope: 'agent', who: agent, max: agentLimit, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
-    { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
-  ] as const;
-  const { budgetMicrosMin } = AGENT_FORMATS[usage];
-  // The smallest useful budget:
-  // - An agent with a fixed `price` needs that price.
-  // - An agent that cannot stop at its budget needs the cost of its most expensive attempt, or it might overspend.
-  // - An agent that can stop needs the cost of its cheapest attempt, or it would finish nothing.
-  const minimumBudget =
-    price ?? (budgetMicrosMin === null ? Math.max(1, highestCost) : lowestCost === Infinity ? budgetMicrosMin : lowestCost);
-  let budget = price ?? each?.cost ?? null;
-  for (const { scope, who, max, used, held } of limits) {
-    if (max === null) continue;
-    const remaining = max - used - held;
-    if (remaining < minimumBudget)
-      return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
-    if (price === null)
-      budget = Math.min(budget ?? remaining, remaining, Math.max(COST_HEADROOM * highestCost, Math.floor(remaining / slots)));
-  }
-  return { kind: 'go', budget };
+  return { kind: 'go', budget: price ?? expected };
+}
+
+/** An interrupted attempt does not show what a complete one costs. */
+function completeCosts(tasks: readonly TaskUsage[], agent: string, purpose: Purpose): number[] {
+  const attempts = tasks.flatMap((task) => task.attempts).filter(({ outcome }) => outcome !== 'interrupted');
+  const costs =
+    purpose === 'review'
+      ? attempts.map(({ reviewCost }) => reviewCost ?? 0)
+      : attempts.map((attempt) => (attempt.agent === agent ? (attempt.cost ?? 0) : 0));
+  return costs.filter((cost) => cost > 0);
+}
+
+/**
+ * An agent that stops at its budget needs the cost of its cheapest attempt, or it would finish nothing. Any other needs the cost
+ * of its most expensive attempt, or it might overspend.
+ */
+function minimumBudget(agent: work.AgentSpec | undefined, costs: readonly number[]): number {
+  const { budgetMicrosMin } = AGENT_FORMATS[agent?.usage ?? 'none'];
+  if (budgetMicrosMin === null) return costs.reduce((most, cost) => Math.max(most, cost), Math.max(1, agent?.attemptPrice ?? 0));
+  return costs.length === 0 ? budgetMicrosMin : costs.reduce((least, cost) => Math.min(least, cost));
 }
 
 /**
@@ -151,10 +116,6 @@ function checkTokenLimits(run: Spender, tasks: readonly TaskUsage[], agent: stri
     return reserved > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
   }
   return null;
-}
-
-export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec | undefined {
-  return spec.agents.find((agent) => agent.name === name);
 }
 
 const NO_USAGE: work.Used = { cost: 0, tokens: 0 };

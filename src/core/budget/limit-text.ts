@@ -18,9 +18,8 @@ export function formatExceededLimit(
   wording?: { readonly all: string; readonly again: string },
 ): string {
   const { all, again } = wording ?? { all: 'the run', again: `skein resume ${typeof spec === 'string' ? spec : spec.run}` };
-  // The attempt used up only its allotted share of a limit, so the remedy is fewer parallel agents instead of a higher limit.
   if (share === true)
-    return `the agent on task ${who} used ${formatAmount(used, what)}, and ${formatAmount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
+    return `the agent on task ${who} used ${formatAmount(used, what)}, and the cost limit had ${formatAmount(max, what)} left for it`;
   const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[
     scope
   ];

@@ -26,6 +26,7 @@ import {
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
 import { fingerprint, ordinaryChanges } from '../../shared/workspace/index.ts';
+import { runningDraws } from '../../core/budget/draws.ts';
 import { Meter, ConcurrentRuns } from '../../shared/agents/index.ts';
 import { createServices, type Services } from './goals/io/index.ts';
 import { openCheckoutPool } from '../../shared/workspace/repository/checkout-pool.ts';
@@ -128,7 +129,10 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     closers.push(async () => halts.close());
     const scopes = [`run/${run}`, ...options.scopes];
     // Tracks the running agents' use of tokens, RAM and other resources against the run's limits.
-    const meter = new Meter(run, options.limits, options.used);
+    const meter: Meter = new Meter(run, options.limits, options.used, () => {
+      const view = requireView(host);
+      return { run: view.run, draws: runningDraws(view.run, view.tasks) };
+    });
     const neighbours = new ConcurrentRuns();
     closers.push(async () => neighbours.leave());
     const { agentsMax, agentsShared = false } = options.limits;
@@ -225,7 +229,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         withRemoteAgents(
           localActivities,
           machines,
-          { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged: agentSlots },
+          { halts, scopes, limits: options.limits, pool: meter.pool, onUsage, askMemory, onWait, staged: agentSlots },
           (table) => withAgentSlots(table, agentSlots, onWait),
         ),
         memory.withObjections(reviewerActivity(localActivities)),

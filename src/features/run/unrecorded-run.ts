@@ -36,6 +36,7 @@ export interface UnrecordedOptions extends Pick<
 export interface UnrecordedRun {
   readonly table: WorkTable;
   readonly io: Pick<ActivityIo, 'exec' | 'blobs'>;
+  readonly pool: Meter['pool'];
   close(): Promise<void>;
 }
 
@@ -74,6 +75,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
   return {
     table: createWorkActivities({ ...activityOptions, places, pure, services: () => noServices, say: () => {}, meter }),
     io: { exec: rejectOnInterruption(exec), blobs: fileBlobs(places.blobs(run)) },
+    pool: meter.pool,
     close: async (): Promise<void> => {
       await supervisor.close();
       await pure.close();

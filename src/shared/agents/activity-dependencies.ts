@@ -44,7 +44,7 @@ export interface AgentActivityDependencies {
   readonly mask?: (text: string) => string;
   readonly memory?: AskMemory | undefined;
   /** Starts metering an attempt. If absent, usage limits are not monitored. */
-  readonly meter?: (task: string, agent: string, budget: number | null) => MeteredAttempt;
+  readonly meter?: (payload: work.AgentPayload, onStop: () => void) => MeteredAttempt;
   /** Records what the attempt has used so far. */
   readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
   /**

@@ -1,6 +1,6 @@
 /**
  * Tracks the resource usage of a run's agents against their limits while they are running. Tokens come from the agents' streamed
- * reports and are added to the totals of earlier sessions. The run actor totals the cost when an attempt ends. The meter never
+ * reports and are added to the totals of earlier sessions. Costs are drawn from one pool. The meter never
  * starts or stops a process.
  *
  * Limits on RAM, processes and files are enforced by the process supervisor. The meter gives it "accounts" for that: each names
@@ -11,6 +11,8 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import type { Account } from '../../runtime/embedded/exec.ts';
+import { CostPool, type PooledPayload, type RecordedCosts } from './cost-pool.ts';
+import { hasSpentBudget } from './limit-stop.ts';
 import type { Usage } from './usage.ts';
 
 /** The meter's handle for one running attempt. */
@@ -22,11 +24,12 @@ export interface MeteredAttempt {
    */
   readonly time: { readonly leftMs: number; readonly over: work.Over } | null;
   /** Records the attempt's cumulative usage. Returns the limit that is now exceeded, or null. */
-  at(usage: Pick<Usage, 'cost' | 'tokens'>): work.Over | null;
+  at(usage: Pick<Usage, 'cost' | 'tokens' | 'saidDone'>): work.Over | null;
   end(): void;
 }
 
 export class Meter {
+  readonly pool: CostPool;
   readonly #run: string;
   readonly #limits: work.Limits;
   readonly #tokens: Map<string, number>;
@@ -35,7 +38,8 @@ export class Meter {
   #running = 0;
   #maxConcurrency = Infinity;
 
-  constructor(run: string, limits: work.Limits, earlierUsage: Readonly<Record<string, work.Used>>) {
+  constructor(run: string, limits: work.Limits, earlierUsage: Readonly<Record<string, work.Used>>, recorded?: RecordedCosts) {
+    this.pool = new CostPool(recorded);
     this.#run = run;
     this.#limits = limits;
     this.#tokens = new Map(Object.entries(earlierUsage).map(([agent, { tokens }]) => [agent, tokens]));
@@ -62,13 +66,18 @@ export class Meter {
     return this.#limits.each ?? {};
   }
 
-  /**
-   * Starts metering an attempt. `budget` is the money reserved for it, in millionths of the currency unit, or null for no cap.
-   */
-  begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
+  /** Starts metering an attempt. `onStop` is called if it reaches a limit other than by its own usage. */
+  begin(payload: PooledPayload & Pick<work.AgentPayload, 'budget'>, onStop?: () => void): MeteredAttempt {
+    const task = payload.task.id;
+    const agent = payload.agent.name;
     const attemptLimits = this.eachAllowance;
-    // True if the reserved amount, not the configured cost limit, is what caps this attempt.
-    const isBudgetShare = budget !== null && budget < (attemptLimits.cost ?? Infinity);
+    const pooled = this.pool.join(payload, onStop);
+    const budget = payload.budget ?? Infinity;
+    // Unless it is the limit for each attempt, the budget is what the pool had left when the attempt started.
+    const spentBudget = (used: number): work.Over | null =>
+      budget < (attemptLimits.cost ?? Infinity) && hasSpentBudget(payload, used)
+        ? { scope: 'attempt', who: task, what: 'cost', used, max: budget, share: true }
+        : null;
     const { wallTime: max, ...agentLimits }: Partial<work.AgentAllowance> =
       this.#limits.agents?.find(({ name }) => name === agent) ?? {};
     const timeLeftMs = (max ?? 0) - (performance.now() - this.#startedAt);
@@ -83,32 +92,27 @@ export class Meter {
         max === undefined
           ? null
           : { leftMs: Math.max(1, timeLeftMs), over: { scope: 'agent', who: agent, what: 'wallTime', used: max, max } },
-      at: ({ cost, tokens }) => {
+      at: ({ cost, tokens, saidDone }) => {
         const newTokens = Math.max(0, (tokens ?? 0) - attemptTokens);
         attemptTokens += newTokens;
         this.#totalTokens += newTokens;
         const used = (this.#tokens.get(agent) ?? 0) + newTokens;
         this.#tokens.set(agent, used);
         return (
-          withShare(exceededLimit('attempt', task, 'cost', cost ?? 0, budget ?? attemptLimits.cost), isBudgetShare) ??
+          pooled.at(cost, saidDone) ??
+          spentBudget(cost ?? 0) ??
+          exceededLimit('attempt', task, 'cost', cost ?? 0, attemptLimits.cost) ??
           exceededLimit('attempt', task, 'tokens', attemptTokens, attemptLimits.tokens) ??
           exceededLimit('agent', agent, 'tokens', used, agentLimits.tokens) ??
           exceededLimit('run', this.#run, 'tokens', this.#totalTokens, this.#limits.all?.tokens)
         );
       },
       end: () => {
+        pooled.end();
         this.#running -= 1;
       },
     };
   }
-}
-
-/**
- * If `share` is true, marks the exceeded limit as the amount that the attempt reserved from a budget, as opposed to the
- * configured cost limit per attempt.
- */
-function withShare(found: work.Over | null, share: boolean): work.Over | null {
-  return found === null || !share ? found : { ...found, share };
 }
 
 function exceededLimit(

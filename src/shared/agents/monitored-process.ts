@@ -12,6 +12,7 @@ import type { DecisionReader } from './decision-record.ts';
 import { enterDirectory } from './task-directory.ts';
 import { followJournal } from './journal.ts';
 import type { Launch } from './launch.ts';
+import { LimitStop } from './limit-stop.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
 import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock, refreshLockPath } from './login-refresh-lock.ts';
@@ -28,7 +29,6 @@ export const KEEP_BYTES: number = 1024 * 1024;
 // keeps printing that fast is stopped at `OUTPUT_BYTES_MAX`.
 const LOOP_CHECK_BURST = 512;
 const LOOP_CHECKS_PER_MS = 2;
-const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; too short for another request to the model
 
 export interface AgentProcessOutcome {
   readonly result: ExecResult;
@@ -91,14 +91,12 @@ async function monitor(
     };
   };
   const detector = dependencies.loop();
-  const attemptMeter = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);
+  const attemptMeter = dependencies.meter?.(payload, () => checkUsage());
   const stop = new AbortController();
+  const limitStop = new LimitStop(payload, stop);
   let looped = false;
-  let over: work.Over | null = null;
-  let graceTimer: NodeJS.Timeout | undefined;
   let loopCheckBudget = LOOP_CHECK_BURST;
   let lastRefillAt = performance.now();
-  let tokensAtLimit = Infinity; // the token count at which a limit was first exceeded
   const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
   // Reports the usage so far, and stops the agent if it is over a limit.
   const checkUsage = (): void => {
@@ -108,29 +106,25 @@ async function monitor(
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
     const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
     reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
-    if (attemptMeter === undefined) return;
-    over ??= attemptMeter.at(used);
-    if (over === null) return;
-    // The agent is over a limit. Give it a grace period for its final output, but stop it at once if it keeps using tokens and
-    // has not reported that it is finished (`saidDone`).
-    graceTimer ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
-    if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
-    tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);
+    limitStop.onUsage(used, attemptMeter?.at({ ...used, cost: used.cost ?? used.estimate }) ?? null);
   };
-  const lines = lineSplitter((line) => {
-    reader.feed(line);
-    checkUsage();
+  const checkAction = (line: string): void => {
     const now = performance.now();
     loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS);
     lastRefillAt = now;
-    if (looped || over !== null || loopCheckBudget < 1) return;
+    if (stop.signal.aborted || loopCheckBudget < 1) return;
     loopCheckBudget -= 1;
     // The tool call or other action in this line, in a form in which repeats compare equal.
     const action = reader.trajectory(line);
-    if (action !== null && detector.feed(action)) {
-      looped = true;
-      stop.abort();
-    }
+    if (action === null) return;
+    limitStop.onToolCall(reader.usage());
+    looped = detector.feed(action);
+    if (looped) stop.abort();
+  };
+  const lines = lineSplitter((line) => {
+    reader.feed(line);
+    checkAction(line);
+    checkUsage();
   });
   const timeoutMs = Math.min(payload.agent.timeout, attemptMeter?.time?.leftMs ?? Infinity);
   const ended = new AbortController();
@@ -171,11 +165,11 @@ async function monitor(
     ended.abort();
     lines.end();
     await journalPolling;
-    clearTimeout(graceTimer);
-    attemptMeter?.end();
+    limitStop.cancel();
     await reports.close(isInterrupted);
+    attemptMeter?.end();
   }
-  if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
+  const over = limitStop.endedBy(result, usage());
   // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
   const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
   return { result, usage: usage(), decisions: reader.decisions, looped, over: over ?? result.over ?? timeViolation ?? null };

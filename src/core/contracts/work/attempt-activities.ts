@@ -22,7 +22,7 @@ export interface Over {
   readonly what: keyof Allowance | 'wallTime';
   readonly used: number;
   readonly max: number;
-  /** Set if `max` is not a configured limit, but the attempt's share of the remaining budget. */
+  /** Set if `max` is not a configured limit, but what the cost limits had left when the attempt started. */
   readonly share?: true;
 }
 

@@ -223,7 +223,7 @@ export interface AttemptRecord {
   readonly vet: VetResult | null;
   readonly violations: readonly Violation[];
   readonly failure: string;
-  /** The micro-units reserved for it while it runs. Null or absent if no budget was set. */
+  /** The micro-units that it was expected to cost, which are reserved while it runs. Null or absent if unknown. */
   readonly budget?: number | null;
   readonly cost: number | null;
   /** Set when `cost` was estimated. */

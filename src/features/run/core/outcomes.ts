@@ -23,8 +23,13 @@ export function usageDetails(usage: Pick<work.AgentUsage, 'isEstimate' | 'model'
   return { ...estimateFlag([usage]), ...(usage?.model !== undefined && { model: usage.model }) };
 }
 
+/** Marks a cost that is a flat price, which is the user's estimate of an attempt. */
+export function flatEstimate(reported: number | null, charged: number | null): { isEstimate?: true } {
+  return reported === null && (charged ?? 0) > 0 ? { isEstimate: true } : {};
+}
+
 /**
- * Returns the charge for an interrupted agent. This is normally the cost that it reported so far (`metered`). The whole reserved
+ * Returns the charge for an interrupted agent. This is normally the cost that it reported so far (`metered`). The reserved
  * `budget` is charged as an estimate if the agent used tokens, has no fixed price, and was stopped before it could report their
  * cost.
  */

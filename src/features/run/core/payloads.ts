@@ -4,6 +4,7 @@
  * `budget` is a time limit in milliseconds for a baseline or probe, and an amount of money for an agent or reviewer.
  */
 import { assert } from '../../../core/kernel/index.ts';
+import { drawId, runningDraws, spendingCap } from '../../../core/budget/draws.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText, mayAsk } from '../agents/core/conversation.ts';
 import {
@@ -136,7 +137,7 @@ export function agentPayload(
       : { failures: [task.correcting], isCorrection: true }),
     ...(attempt.isRevision ? { isRevision: true } : {}),
     session,
-    budget: attempt.budget ?? null,
+    budget: budgetFor(run, tasks, task, agent),
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
@@ -217,7 +218,7 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
   };
 }
 
-export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budget: number | null): work.ReviewerPayload {
+export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, tasks: ReadonlyMap<string, work.TaskRecord>): work.ReviewerPayload {
   const { reviewer, setup, sandbox } = run.spec;
   const { fence, base, change, patch } = lastAttempt(task);
   const conversation = conversationText(task);
@@ -226,7 +227,7 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
     task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
     fence,
     agent: reviewer!,
-    budget,
+    budget: budgetFor(run, tasks, task, reviewer!),
     sandbox,
     base,
     change: change!,
@@ -234,6 +235,13 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
     setup,
     ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
   };
+}
+
+/** What the cost limits have left for the agent that now starts on `task`. */
+function budgetFor(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, task: work.TaskRecord, agent: work.AgentSpec): number | null {
+  const own = drawId(task.spec.id, lastAttempt(task).fence);
+  const others = runningDraws(run, tasks.values()).filter(({ id }) => id !== own);
+  return spendingCap(run, others, agent);
 }
 
 /** Builds the payload that applies a queued change on top of the commit `onto`. */

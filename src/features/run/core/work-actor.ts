@@ -13,6 +13,7 @@
  *
  * The run's evidence settings add attempts beside the first (agents/core/turns.ts), and an assessment to `vetting`.
  */
+import { costLimit } from '../../../core/budget/cost-limit.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { assert, unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
@@ -79,10 +80,10 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly #sessions: RunSessions = new RunSessions(this.#state, this.#baselines);
   readonly #selection: Selection = new Selection(this.#state);
   readonly #retries: Retries = new Retries(this.#state, this.#selection);
-  readonly #results: AgentResults = new AgentResults(this.#state, this.#stopping, this.#metering);
+  readonly #results: AgentResults = new AgentResults(this.#state, this.#metering);
   readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#results, this.#retries, this.#selection);
   readonly #early: EarlyAttempts = new EarlyAttempts(this.#state, this.#results, this.#retries, this.#attempts);
-  readonly #reviews: Reviews = new Reviews(this.#state, this.#stopping, this.#metering);
+  readonly #reviews: Reviews = new Reviews(this.#state, this.#metering);
   readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
   readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
   readonly #replies: Replies = new Replies(this.#state, this.#landing, this.#selection);
@@ -104,7 +105,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     out.timer('again', now); // wakes tasks that waited for a paused agent
     for (const { agent, until } of run.usageLimits ?? []) if (now < until) out.timer(`usage-limit/${agent}`, until);
     // If the run has a budget, delay the start of agents too, because a resume may lower the budget.
-    if (run.spec.limits.costMax === null) return;
+    if (costLimit(run.spec.limits) === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
     out.timer('resume-grace', this.#state.startsAt);
   }

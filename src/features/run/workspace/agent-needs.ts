@@ -31,7 +31,7 @@ export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTa
     hidden: async () => ((await usesMountPlan()) ? [dirname(places.trash)] : []),
     privateState: ({ run, task }) => privateStateDirectory(places, run, task.id),
     shared: (run) => sharedDirectory(places, run),
-    ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
+    ...(meter === undefined ? {} : { meter: (payload, onStop) => meter.begin(payload, onStop) }),
     ...(onUsage === undefined ? {} : { onUsage }),
     loop: () => {
       const detector = new LoopDetector();

@@ -2,6 +2,7 @@
  * Describes the command with which a run starts an agent, for `skein plan`. It uses the same function as the launch. Values that
  * differ between attempts appear as placeholders, such as `{prompt}` and `{usd}`.
  */
+import { costLimit } from '../../../core/budget/cost-limit.ts';
 import { existsSync } from 'node:fs';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -25,8 +26,8 @@ export function plannedPresetCommand(name: string, run: PlannedRun): string {
 }
 
 function commandLine(preset: Preset, agent: Pick<work.AgentSpec, 'name' | 'argv' | 'resume'>, run: PlannedRun): string {
-  const { costMax, each, agents = [] } = run.limits;
-  const hasBudget = (costMax ?? each?.cost ?? agents.find(({ name }) => name === agent.name)?.cost) !== undefined;
+  const { each, agents = [] } = run.limits;
+  const hasBudget = (costLimit(run.limits) ?? each?.cost ?? agents.find(({ name }) => name === agent.name)?.cost) !== undefined;
   const memory = plannedMemoryVariables();
   if (preset.managedSettings?.some((path) => existsSync(path)) === true) delete memory['SKEIN_MCP_CONFIG'];
   // A URL with a user or a query may contain a credential, so only its variable is shown.

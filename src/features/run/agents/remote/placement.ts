@@ -11,6 +11,7 @@ import { haltId } from '../../../../core/protocol/index.ts';
 import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../../runtime/embedded/index.ts';
 import type { AskMemory } from '../../../../shared/agents/activity-dependencies.ts';
 import { hasAttachments } from '../../../../shared/agents/attachments.ts';
+import type { CostPool } from '../../../../shared/agents/cost-pool.ts';
 import { importPack } from '../../../../shared/workspace/index.ts';
 import type { WorkTable } from '../../activities.ts';
 import type { OnUsage } from '../../activity-options.ts';
@@ -31,6 +32,7 @@ export interface PlacementOptions {
   /** The run's halt scopes, in addition to `global`. */
   readonly scopes: readonly string[];
   readonly limits: work.Limits;
+  readonly pool: CostPool;
   /** Tells whether this machine has a free slot for an agent, and whether a staged resume limits it. */
   readonly staged: Pick<StagedAgents, 'hasSlot' | 'isStaged'>;
   readonly onUsage: OnUsage;
@@ -55,7 +57,7 @@ interface Clone {
 export function withRemoteAgents(
   table: WorkTable,
   machines: Machines | null,
-  { halts, scopes, limits, staged, onUsage, askMemory, onWait }: PlacementOptions,
+  { halts, scopes, limits, pool, staged, onUsage, askMemory, onWait }: PlacementOptions,
   wrapLocal: (table: WorkTable) => WorkTable,
 ): WorkTable {
   const local = wrapLocal(table);
@@ -77,10 +79,14 @@ export function withRemoteAgents(
     };
     const stealableAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= stealableAt && hasIdleMachine();
+    const pooled = pool.join(payload);
     const usageReports: Promise<void>[] = [];
     // Report the usage without the id of the agent program's conversation (`session`), so that no later attempt resumes it. The
     // edits of an interrupted attempt stay on the remote machine.
-    const recordUsage = (usage: work.AgentUsage): void => void usageReports.push(onUsage(payload, { ...usage, session: null }));
+    const recordUsage = (usage: work.AgentUsage): work.Over | null => {
+      usageReports.push(onUsage(payload, { ...usage, session: null }));
+      return pooled.at(usage.cost);
+    };
     const { attachments: _localPath, ...remotePayload } = payload;
     const remoteAttempt = machine.runAttempt({ workspace: request, agent: remotePayload, limits }, io, {
       halted: describeHalt,
@@ -88,9 +94,9 @@ export function withRemoteAgents(
       onUsage: recordUsage,
       askMemory: (memoryRequest) => askMemory(payload, memoryRequest),
     });
-    const remoteResult = await remoteAttempt.catch(async (error: unknown) => {
+    const remoteResult = await remoteAttempt.finally(async () => {
       await Promise.all(usageReports);
-      throw error;
+      pooled.end();
     });
     if (remoteResult === null) return null;
     const { body, done } = remoteResult;

@@ -40,7 +40,8 @@ interface Supervision {
   readonly halted: () => string;
   /** Whether another machine should take over the attempt. It is polled until the agent starts. */
   readonly isStolen: () => boolean;
-  readonly onUsage: (usage: work.AgentUsage) => void;
+  /** Returns the cost limit at which the agent must stop, if any. */
+  readonly onUsage: (usage: work.AgentUsage) => work.Over | null;
   readonly askMemory: (request: ControlRequest) => Promise<ControlAnswer>;
 }
 
@@ -99,7 +100,11 @@ export class Machine {
         if (message.do === 'hello') return hello.resolve(message);
         const pending = this.#attempts.get(message.id);
         if (message.do === 'ready') return pending?.onReady();
-        if (message.do === 'usage') return pending?.onUsage(message.usage);
+        if (message.do === 'usage') {
+          const over = pending?.onUsage(message.usage) ?? null;
+          if (over !== null) channel.send({ do: 'stop', id: message.id, over });
+          return;
+        }
         if (message.do === 'memory')
           return void pending
             ?.askMemory(message.request)

@@ -43,7 +43,8 @@ export type ToWorker =
     }
   | { readonly do: 'go'; readonly id: number }
   | { readonly do: 'answer'; readonly call: number; readonly answer: ControlAnswer }
-  | { readonly do: 'stop'; readonly id: number };
+  /** With `over`, a cost limit is reached: only the agent stops, and its change is sent back. */
+  | { readonly do: 'stop'; readonly id: number; readonly over?: work.Over };
 
 /** Messages from the worker to the run's machine. */
 export type FromWorker =
@@ -107,6 +108,7 @@ export async function workFor(
   const sandbox = (await detectSandbox()).mode;
   const tips = await listTips({ exec: direct }, top);
   const aborters = new Map<number, AbortController>();
+  const limitStops = new Map<number, (over: work.Over) => void>();
   /** Callbacks that release the attempts which are waiting for `go`, by id. */
   const confirmations = new Map<number, () => void>();
   const answers = new Map<number, (answer: ControlAnswer) => void>();
@@ -117,6 +119,7 @@ export async function workFor(
   const channel = new MachineConnection<FromWorker, ToWorker>(
     stream,
     (message, pack) => {
+      if (message.do === 'stop' && message.over !== undefined) return limitStops.get(message.id)?.(message.over);
       if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
       if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
@@ -130,6 +133,7 @@ export async function workFor(
       aborters.set(message.id, stop);
       const done = runAttempt(message, packsStored, stop.signal).finally(() => {
         aborters.delete(message.id);
+        limitStops.delete(message.id);
         confirmations.delete(message.id);
         running.delete(done);
       });
@@ -179,7 +183,8 @@ export async function workFor(
       let openRun = openRuns.get(run);
       if (openRun === undefined)
         openRuns.set(run, (openRun = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
-      const { table, io: sharedIo } = await openRun;
+      const { table, io: sharedIo, pool } = await openRun;
+      limitStops.set(id, (over) => pool.stop(agent, over));
       const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
       await basesStored.catch((cause: Error) => {
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);

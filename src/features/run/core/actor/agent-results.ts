@@ -1,14 +1,12 @@
 /** Charges an agent that has ended, and records its result in the task's last attempt. The caller stores the record. */
 import { agentNamed } from '../../../../core/budget/allowance.ts';
-import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { attemptShare } from '../../agents/core/rivals.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
-import { agentSpending, describeAgentFailure, interruptedSpending, usageDetails } from '../outcomes.ts';
+import { agentSpending, describeAgentFailure, flatEstimate, interruptedSpending, usageDetails } from '../outcomes.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { Metering } from './metering.ts';
 import type { RunState } from './run-state.ts';
-import type { Stopping } from './stopping.ts';
 
 /** How many characters from the end of the agent's final message (`said`) are kept. */
 const FINAL_MESSAGE_CHARS_MAX = 2000;
@@ -26,12 +24,10 @@ export interface AgentEnd {
 
 export class AgentResults {
   readonly #state: RunState;
-  readonly #stopping: Stopping;
   readonly #metering: Metering;
 
-  constructor(state: RunState, stopping: Stopping, metering: Metering) {
+  constructor(state: RunState, metering: Metering) {
     this.#state = state;
-    this.#stopping = stopping;
     this.#metering = metering;
   }
 
@@ -39,13 +35,15 @@ export class AgentResults {
     const { run } = this.#state.active.spec;
     const { decisionRecord, over, machine, provider } = result;
     const said = result.said?.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '');
+    const detail = this.#metering.limitReached(over);
+    const cost = this.#metering.charge(task, agentSpending(result));
     const attempt = {
       ...lastAttempt(task),
       ...usageDetails(result),
+      ...flatEstimate(result.cost, cost),
       ...(decisionRecord === undefined ? {} : { decisionRecord }),
       ...(said === undefined ? {} : { said }),
     };
-    const cost = this.#metering.charge(task, agentSpending(result));
     const interrupted = { ...withAttempt(task, attempt), session: result.session ?? task.session };
     // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
     const touched: work.Violation[] = result.touched.map((detail) => ({ rule: 'repository-touched', detail }));
@@ -54,10 +52,7 @@ export class AgentResults {
     if (provider !== undefined && violations.length === 0)
       return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.providerRefused(attempt.agent, provider) };
     this.#metering.providerServed(attempt.agent);
-    if (over !== undefined && over.scope !== 'attempt') {
-      // The exceeded limit belongs to the agent or the whole run, so the attempt does not count as failed.
-      const detail = formatExceededLimit(over, this.#state.active.spec);
-      this.#stopping.stop('limit', detail, false);
+    if (detail !== null) {
       return violations.length === 0
         ? { how: 'interrupted', task: interrupted, cost, detail }
         : { how: 'abandoned', task, cost, detail };
@@ -79,14 +74,18 @@ export class AgentResults {
     const attempt = lastAttempt(task);
     const agent = agentNamed(this.#state.active.spec, attempt.agent);
     const spending = interruptedSpending(agent, task.metered, attempt.budget ?? null);
-    return { task: withAttempt(task, { ...attempt, ...usageDetails(spending) }), cost: this.#metering.charge(task, spending) };
+    const cost = this.#metering.charge(task, spending);
+    return { task: withAttempt(task, { ...attempt, ...usageDetails(spending), ...flatEstimate(spending.cost, cost) }), cost };
   }
 
   /**
-   * Whether an interrupted attempt can be continued. It cannot if the task has rivals, which must all start from the same base. Nor
-   * can a `recorded` agent, which replays a stored patch.
+   * Whether an interrupted attempt can be continued. A `recorded` agent cannot, because it replays a stored patch. A rival starts
+   * its turn again, unless the cost limit stopped work that is paid for.
    */
   isResumable(task: work.TaskRecord): boolean {
-    return !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, lastAttempt(task).agent)?.kind !== 'recorded';
+    const { spec, reason } = this.#state.active;
+    const agent = agentNamed(spec, lastAttempt(task).agent);
+    if (agent?.kind === 'recorded') return false;
+    return !this.#state.hasRivals(task) || (reason === 'budget' && agent?.usage !== 'none');
   }
 }

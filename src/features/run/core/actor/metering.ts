@@ -5,9 +5,11 @@
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
+import { costLimit, isCostLimitExplicit } from '../../../../core/budget/cost-limit.ts';
+import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { describeRefusal, nextUsageLimit } from '../../agents/core/rate-limits.ts';
 import { progressOf, withProgress } from '../lanes.ts';
-import { type Spending, usageDetails } from '../outcomes.ts';
+import { flatEstimate, type Spending, usageDetails } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import type { RunState } from './run-state.ts';
@@ -48,7 +50,7 @@ export class Metering {
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const estimateField = estimateFlag([spending]);
+    const estimateField = estimateFlag([spending, flatEstimate(reported, cost)]);
     const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...estimateField }) };
     this.#state.putRun({
       ...run,
@@ -70,15 +72,33 @@ export class Metering {
         ...(over === undefined ? {} : { over: { ...over } }),
       },
     });
-    const { costMax } = run.spec.limits;
-    if (costMax !== null && cost === null)
+    const { limits } = run.spec;
+    if (isCostLimitExplicit(limits) && cost === null)
       this.#stopping.stop(
         'budget',
         `agent ${agent} reported no cost and no price is declared for it, but the run has a budget`,
         false,
       );
-    else if (costMax !== null && run.spent + cost! > costMax) this.#stopping.stop('budget', 'the budget was exceeded', false);
+    else if (run.spent + (cost ?? 0) > (costLimit(limits) ?? Infinity)) this.#stopping.stop('budget', 'the budget was exceeded', false);
     return cost;
+  }
+
+  /**
+   * Handles the limit that ended an agent, and returns the status text for its task. Returns null unless attempts share that limit,
+   * which makes the end an interruption instead of a failure.
+   */
+  limitReached(over: work.Over | undefined): string | null {
+    // Other attempts have since released money, so the scheduler decides whether this one can continue.
+    if (over?.share === true) return 'its agent spent what the cost limit had left';
+    if (over === undefined || over.scope === 'attempt') return null;
+
+    if (over.scope === 'run' && over.what === 'cost') {
+      this.#stopping.stop('budget', 'the unfinished work is kept', false);
+      return 'the cost limit stopped its agent';
+    }
+    const detail = formatExceededLimit(over, this.#state.active.spec);
+    this.#stopping.stop('limit', detail, false);
+    return detail;
   }
 
   /**

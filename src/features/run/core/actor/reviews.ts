@@ -8,7 +8,6 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
-import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
@@ -19,23 +18,20 @@ import { completionEvidence, taskEvidence } from '../../verdict/core/completion.
 import { withoutContenders } from './selection.ts';
 import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
 import { activityKey, type RunState } from './run-state.ts';
-import type { Stopping } from './stopping.ts';
 import type { Metering } from './metering.ts';
 
 export class Reviews {
   readonly #state: RunState;
-  readonly #stopping: Stopping;
   readonly #metering: Metering;
 
-  constructor(state: RunState, stopping: Stopping, metering: Metering) {
+  constructor(state: RunState, metering: Metering) {
     this.#state = state;
-    this.#stopping = stopping;
     this.#metering = metering;
   }
 
   startReviewer(task: work.TaskRecord, budget: number | null): void {
     const { reviewer } = this.#state.active.spec;
-    const payload = reviewerPayload(this.#state.active, task, budget);
+    const payload = reviewerPayload(this.#state.active, task, this.#state.tasks);
     const next: work.TaskRecord = {
       ...task,
       step: task.step + 1,
@@ -85,11 +81,8 @@ export class Reviews {
           detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
         });
       this.#metering.providerServed(reviewer.name);
-      if (over !== undefined && over.scope !== 'attempt') {
-        const detail = formatExceededLimit(over, this.#state.active.spec);
-        this.#stopping.stop('limit', detail, false);
-        return this.#state.putTask({ ...requeued, detail });
-      }
+      const detail = this.#metering.limitReached(over);
+      if (detail !== null) return this.#state.putTask({ ...requeued, detail });
     } else if (stopped) {
       const interruptions = task.interruptions + (reviewerStarted && !this.#state.limitReached ? 1 : 0);
       if (interruptions < INTERRUPTIONS_MAX)

@@ -10,7 +10,7 @@
  * instead of a new attempt.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type Allotment, findExhaustedTime, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
+import { allot, type Allotment, type Purpose, findExhaustedTime, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
 import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
@@ -38,12 +38,10 @@ import type { Reviews } from './reviews.ts';
 interface DispatchState {
   /** The number of free agent slots. */
   free: number;
-  /** The number of attempts that are ready to start, including those that could start early. */
-  ready: number;
   /** The number of running attempts and reviews, by agent name. */
   readonly running: Map<string, number>;
-  /** Cached budget allotments by agent name. The reviewer's allotment has the key null. Every start clears the cache. */
-  readonly allotments: Map<string | null, Allotment>;
+  /** Cached budget allotments by purpose and agent. Every start clears the cache. */
+  readonly allotments: Map<string, Allotment>;
 }
 
 /** Whether an agent may start with the given budget, must wait, or cannot start at all, which is a reason to stop the run. */
@@ -106,10 +104,8 @@ export class Scheduler {
   #dispatch(run: work.RunRecord): void {
     // `agentsElsewhere` is the number of additional agent slots on remote machines.
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
-    const dispatch: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
+    const dispatch: DispatchState = { free: agentsMax, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
-      if (task.state === 'ready') dispatch.ready += 1;
-      if (task.state === 'ready' || isBusy(task)) dispatch.ready += earlyTurnCount(run, task);
       for (const busy of [...(isBusy(task) ? [task] : []), ...runningLanes(task)]) {
         dispatch.free -= 1;
         incrementCount(dispatch.running, isReviewing(busy) ? run.spec.reviewer!.name : lastAttempt(busy).agent);
@@ -126,10 +122,7 @@ export class Scheduler {
       const task = this.#state.tasks.get(id)!;
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready' || !this.#state.isInSession(task)) continue;
-      if (conflicted.has(id) && this.#waitsForFiles(conflicted.get(id)!, waiting)) {
-        dispatch.ready -= 1;
-        continue;
-      }
+      if (conflicted.has(id) && this.#waitsForFiles(conflicted.get(id)!, waiting)) continue;
       // A stop left the agent's edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
@@ -251,10 +244,9 @@ export class Scheduler {
     const { active: run, now } = this.#state;
     const obstacle = this.#busyReason(agent, dispatch);
     if (obstacle !== null) return { kind: 'wait', obstacle };
-    const isReview = task.reviewer != null;
-    const payer = isReview ? null : agent;
-    const slots = Math.min(dispatch.ready, dispatch.free);
-    const allotted = dispatch.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, isReview);
+    const purpose = nextPurpose(task);
+    const payer = `${purpose} ${agent}`;
+    const allotted = dispatch.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, purpose);
     dispatch.allotments.set(payer, allotted);
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
     if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
@@ -289,9 +281,14 @@ export class Scheduler {
   }
 }
 
+function nextPurpose({ reviewer, attempts, state }: work.TaskRecord): Purpose {
+  if (reviewer != null) return 'review';
+  const last = attempts.at(-1);
+  return state === 'ready' && last?.outcome === 'interrupted' && last.resumable === true ? 'continuation' : 'attempt';
+}
+
 function countStart(dispatch: DispatchState, agent: string): void {
   dispatch.allotments.clear();
-  dispatch.ready -= 1;
   dispatch.free -= 1;
   incrementCount(dispatch.running, agent);
 }

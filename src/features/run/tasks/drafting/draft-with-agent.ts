@@ -186,7 +186,7 @@ class Drafting {
         budget: budget.value,
         sandbox,
       };
-      const result = await this.#runAndCharge(() => table['work.agent'](payload, io), budget.value).catch(
+      const result = await this.#runAndCharge(() => table['work.agent'](payload, io)).catch(
         async (error: unknown) => {
           await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
           throw error;
@@ -220,7 +220,7 @@ class Drafting {
   }
 
   /** Runs one attempt and adds its cost to the spending, even if the attempt is interrupted. */
-  async #runAndCharge(attempt: () => Promise<work.AgentResult>, budget: number | null): Promise<work.AgentResult> {
+  async #runAndCharge(attempt: () => Promise<work.AgentResult>): Promise<work.AgentResult> {
     this.#usage = null;
     await this.#spending.record(null);
     try {
@@ -229,7 +229,7 @@ class Drafting {
       return result;
     } catch (error) {
       const neverStarted = error instanceof ActivityError && !(error instanceof InterruptedError);
-      if (!neverStarted) this.#spending.charge(interruptedSpending(this.#agent, this.#usage, budget));
+      if (!neverStarted) this.#spending.charge(interruptedSpending(this.#agent, this.#usage, null));
       throw error;
     }
   }

@@ -5,11 +5,12 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
 import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
+import { spendingCap } from '../../../../core/budget/draws.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { configuredModel } from '../../projection.ts';
-import type { Spending } from '../../core/outcomes.ts';
+import { flatEstimate, type Spending } from '../../core/outcomes.ts';
 import { recordStandaloneSpending } from '../../plan/daily-budget.ts';
 
 export class DraftSpending {
@@ -53,17 +54,17 @@ export class DraftSpending {
     // Reuse the imported `allot`, with which a run budgets its attempts, by describing this job as a run with one task and one
     // concurrent agent. Its result is of kind `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
-    const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
+    const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name);
     const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
     if (exceeded !== null) return refuse('policy', describeLimit(exceeded), [], '');
-    return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
+    return { ok: true, value: spendingCap(spender, [], this.#agent) };
   }
 
   /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
   charge({ cost: reported, tokens, durationMs, isEstimate, model }: Spending): void {
     this.#model = model ?? this.#model;
-    this.isEstimate ||= isEstimate === true;
     const cost = reported ?? this.#agent.attemptPrice;
+    this.isEstimate ||= (isEstimate ?? flatEstimate(reported, cost).isEstimate) === true;
     this.spent += cost ?? 0;
     this.tokens += tokens ?? 0;
     this.unknown += cost === null ? 1 : 0;
