@@ -82,9 +82,13 @@ describe('a resolution', TIMEOUT, () => {
     expect(b.detail).toContain('this test of the other change no longer passes');
   });
 
-  it('is held if its own test passes only because it was rewritten', async () => {
-    const { together, script } = overlapping('rewritten-test');
-    script('merge', `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}' $f | sed "s/'b'/'B'/" > t; mv t $f; done`);
+  it.each([
+    ['rewritten', `sed "s/'b'/'B'/" test/all.js > t; mv t test/all.js`],
+    ['amended', `echo "lib.names.push('b');" >> test/all.js`],
+  ])('is held if its own test passes only because it was %s', async (how, edit) => {
+    const { together, script } = overlapping(`${how}-test`);
+    const resolve = `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}' $f > t; mv t $f; done`;
+    script('merge', `${resolve}; sed "s/'b'/'B'/" lib.js > t; mv t lib.js; ${edit}`);
     const { b } = await together({ a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` });
     expect(b).toMatchObject({ state: 'held', detail: 'edited-test: b: it fails as it was written before the conflict' });
   });

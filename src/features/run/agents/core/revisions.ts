@@ -46,7 +46,7 @@ export function supersedesField(task: work.TaskRecord): Pick<work.ComposePayload
   return supersedes === undefined ? {} : { supersedes };
 }
 
-/** Where the reproduction was written. Its author goes on there, because a later commit may contain a change for the task. */
+/** Where the reproduction was written. Its author continues from that commit, because a later commit may contain a change for the task. */
 export function reproductionBase({ attempts, spec }: work.TaskRecord): Pick<work.AttemptRecord, 'base' | 'baseline'> | undefined {
   const kept = spec.continues?.reproduction;
   const base = kept === undefined || 'missing' in kept ? undefined : (kept.writtenAt ?? spec.continues?.base);

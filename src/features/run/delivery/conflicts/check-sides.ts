@@ -89,7 +89,7 @@ async function compareSides(
   const bases =
     sides.baseline === undefined || supersedes ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
   const owns = await verdictsAt(sides.change);
-  const restored = sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload.tree) : null;
+  const restored = sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload) : null;
   const asWritten = restored === null ? [] : await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
 
   return results.flatMap((result) => {
@@ -105,8 +105,12 @@ async function compareSides(
   });
 }
 
-/** Returns the resolved `tree` with the change's own versions of the test files from which it lost lines, or null if it lost none. */
-async function withTestsAsWritten(trees: TreeEditor, { base, change }: work.CheckedSides, tree: string): Promise<string | null> {
+/**
+ * Returns the resolved `tree` with the change's own versions of the test files that lost a line of it, or gained a line that
+ * neither side wrote. Returns null if there is no such file.
+ */
+async function withTestsAsWritten(trees: TreeEditor, { base, change }: work.CheckedSides, { tree, single }: work.CheckPayload): Promise<string | null> {
+  const others = await trees.changes(change, single?.parent ?? base);
   const written = new Map(
     (await trees.changes(base, change)).flatMap((file) => (isTestFile(file.path) ? [[file.path, file]] : [])),
   );
@@ -114,11 +118,17 @@ async function withTestsAsWritten(trees: TreeEditor, { base, change }: work.Chec
   for (const { path, after: resolved } of await trees.changes(change, tree)) {
     const file = written.get(path);
     if (file === undefined) continue;
-    await trees.load([file.before, file.after, resolved]);
-    const gained = (from: FileVersion | null): string[] =>
-      addedLines({ path, before: trees.text(from) ?? '', after: trees.text(file.after) ?? '' }).split('\n');
-    const lost = new Set(gained(resolved));
-    if (gained(file.before).some((line) => line.trim() !== '' && lost.has(line))) restored.set(path, file.after);
+    const other = others.find((changed) => changed.path === path)?.after ?? null;
+    await trees.load([file.before, file.after, resolved, other]);
+    const gained = (from: FileVersion | null, to: FileVersion | null): string[] =>
+      addedLines({ path, before: trees.text(from) ?? '', after: trees.text(to) ?? '' })
+        .split('\n')
+        .filter((line) => line.trim() !== '');
+    const lost = new Set(gained(resolved, file.after));
+    const otherLines = new Set(gained(null, other));
+    const hasLostLine = gained(file.before, file.after).some((line) => lost.has(line));
+    const hasNewLine = gained(file.after, resolved).some((line) => !otherLines.has(line));
+    if (hasLostLine || hasNewLine) restored.set(path, file.after);
   }
   return restored.size === 0 ? null : trees.edited(tree, restored);
 }
