@@ -46,7 +46,10 @@ export class Spending {
     // A program that never reports its cost (`usage: 'none'`) gets a price of 0. It then reserves no budget, and so does not
     // block those that do.
     this.#agents = agents.map((agent) => ({ ...agent, attemptPrice: agent.attemptPrice ?? (agent.usage === 'none' ? 0 : null) }));
-    this.meter = new Meter('mesh', this.#limits, {}, () => ({ run: this.#spender, draws: runningDraws(this.#spender, this.#running.values()) }));
+    this.meter = new Meter('mesh', this.#limits, {}, () => ({
+      run: this.#spender,
+      draws: runningDraws(this.#spender, this.#running.values()),
+    }));
   }
 
   /** The current concurrency limit. It is lowered after a program was stopped to free resources for the others. */

@@ -49,11 +49,15 @@ export class LimitStop {
   /** The limit that ended the agent. One that exits by itself has finished, unless it gave up at the budget that it was given. */
   endedBy({ ended }: ExecResult, usage: Usage): work.Over | null {
     if (ended !== 'exit' || this.#over === null) return this.#over;
-    return isSharedCostLimit(this.#over) && !usage.saidDone && (this.#stop.signal.aborted || this.#stopsItself(usage)) ? this.#over : null;
+    return isSharedCostLimit(this.#over) && !usage.saidDone && (this.#stop.signal.aborted || this.#stopsItself(usage))
+      ? this.#over
+      : null;
   }
 
   #stopsItself({ cost, estimate }: Usage): boolean {
-    return hasSpentBudget(this.#payload, cost ?? estimate ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null;
+    return (
+      hasSpentBudget(this.#payload, cost ?? estimate ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null
+    );
   }
 }
 

@@ -218,7 +218,11 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
   };
 }
 
-export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, tasks: ReadonlyMap<string, work.TaskRecord>): work.ReviewerPayload {
+export function reviewerPayload(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+): work.ReviewerPayload {
   const { reviewer, setup, sandbox } = run.spec;
   const { fence, base, change, patch } = lastAttempt(task);
   const conversation = conversationText(task);
@@ -238,7 +242,12 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, task
 }
 
 /** What the cost limits have left for the agent that now starts on `task`. */
-function budgetFor(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, task: work.TaskRecord, agent: work.AgentSpec): number | null {
+function budgetFor(
+  run: work.RunRecord,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+  task: work.TaskRecord,
+  agent: work.AgentSpec,
+): number | null {
   const own = drawId(task.spec.id, lastAttempt(task).fence);
   const others = runningDraws(run, tasks.values()).filter(({ id }) => id !== own);
   return spendingCap(run, others, agent);

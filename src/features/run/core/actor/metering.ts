@@ -79,7 +79,8 @@ export class Metering {
         `agent ${agent} reported no cost and no price is declared for it, but the run has a budget`,
         false,
       );
-    else if (run.spent + (cost ?? 0) > (costLimit(limits) ?? Infinity)) this.#stopping.stop('budget', 'the budget was exceeded', false);
+    else if (run.spent + (cost ?? 0) > (costLimit(limits) ?? Infinity))
+      this.#stopping.stop('budget', 'the budget was exceeded', false);
     return cost;
   }
 

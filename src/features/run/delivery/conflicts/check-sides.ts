@@ -109,7 +109,11 @@ async function compareSides(
  * Returns the resolved `tree` with the change's own versions of the test files that lost a line of it, or gained a line that
  * neither side wrote. Returns null if there is no such file.
  */
-async function withTestsAsWritten(trees: TreeEditor, { base, change }: work.CheckedSides, { tree, single }: work.CheckPayload): Promise<string | null> {
+async function withTestsAsWritten(
+  trees: TreeEditor,
+  { base, change }: work.CheckedSides,
+  { tree, single }: work.CheckPayload,
+): Promise<string | null> {
   const others = await trees.changes(change, single?.parent ?? base);
   const written = new Map(
     (await trees.changes(base, change)).flatMap((file) => (isTestFile(file.path) ? [[file.path, file]] : [])),

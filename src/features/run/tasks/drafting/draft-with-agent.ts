@@ -186,12 +186,10 @@ class Drafting {
         budget: budget.value,
         sandbox,
       };
-      const result = await this.#runAndCharge(() => table['work.agent'](payload, io)).catch(
-        async (error: unknown) => {
-          await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
-          throw error;
-        },
-      );
+      const result = await this.#runAndCharge(() => table['work.agent'](payload, io)).catch(async (error: unknown) => {
+        await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
+        throw error;
+      });
       session = result.session;
       const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);
