@@ -9,5 +9,6 @@ export {
   agentNamed,
   type Allotment,
   sum,
-  findExhaustedTime,
-} from './allowance.ts';
+  findExhaustedTime, type Purpose} from './allowance.ts';
+export { runningDraws, spendingCap, drawId, type CostBalance, costBalances, type Draw} from './draws.ts';
+export { costLimit, isCostLimitExplicit } from './cost-limit.ts';

@@ -39,3 +39,4 @@ export { withTranscript } from './transcript/recorder.ts';
 export { REPRODUCTION_MANIFEST } from './reproduction-prompt.ts';
 export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from './provider-pauses.ts';
 export { resolveStatePath } from './state-folders.ts';
+export { type CostPool } from './cost-pool.ts';
