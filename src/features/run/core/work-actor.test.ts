@@ -416,8 +416,8 @@ describe('a check beside the check of an earlier change', () => {
 });
 
 it.each([
-  ['its reservation if it has no price', null, { cost: 5 * USD, tokens: 100, isEstimate: true }],
-  ['its declared price', USD, { cost: USD, tokens: 100 }],
+  ['an unknown cost if it has no price', null, { cost: 0, tokens: 100 }],
+  ['its declared price', USD, { cost: USD, tokens: 100, isEstimate: true }],
 ])('an agent that is interrupted before it reports the cost of its tokens is charged %s', (_, attemptPrice, used) => {
   const agents = [agent('one', { usage: 'claude-stream-json', attemptPrice })];
   const run = new Run({ agents, limits: { ...LIMITS, agentsMax: 1, attemptsMax: 1, costMax: 5 * USD } });
@@ -425,6 +425,7 @@ it.each([
   run.send(work.UsageIntent, { task: 'a', fence: run.task().fence, cost: null, tokens: 100, session: null });
   run.end('agent/a', { status: 'unknown', detail: 'crash' });
   expect(run.run.used).toEqual({ one: used });
+  expect(run.run.unknownCosts).toBe(attemptPrice === null ? 1 : 0);
 });
 
 it('starts no task after the time limit, even before its timer has fired', () => {
