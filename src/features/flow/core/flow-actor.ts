@@ -31,6 +31,8 @@ import {
   TRIM,
 } from './retention/archive.ts';
 import { Arrivals } from './partitions/arrivals.ts';
+import type { ReservationState } from './limits/accounting.ts';
+import { RESERVATION_TABLE } from './limits/reservations.ts';
 import { BREAKER_TABLE } from './limits/breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './limits/budgets.ts';
 import type { Release } from './canary.ts';
@@ -112,6 +114,7 @@ export type FlowQuestion =
   /** The receipt of the open input with this `messageIdentityKey`, or null. */
   | { readonly ask: 'receipt'; readonly key: string }
   | { readonly ask: 'reservation'; readonly key: string }
+  | { readonly ask: 'call-reservation'; readonly key: string; readonly id: string }
   | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
   /** In a cluster: the next transfers that this partition has for the partition `to`. */
   | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
@@ -123,6 +126,7 @@ type FlowAnswer =
   | TransferBatch
   | StreamTotals
   | Reservation
+  | ReservationState
   | readonly OpenPart[]
   | readonly string[]
   | string
@@ -183,6 +187,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === STATEFUL_TABLE) runs.states.load(key);
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
+      else if (table === RESERVATION_TABLE) runs.accounting.reservations.load(key, value);
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
       else if (table === COLD_COUNT_TABLE) work.coldRetained.load(value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
@@ -209,7 +214,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     );
     work.restore(items, now, out);
     work.requests.restore(items, out);
-    for (const item of items) runs.reserveForCalls(item, out);
+    for (const item of items) runs.accounting.reserveForCalls(item, out);
+    runs.accounting.reservations.loaded((key) => work.items.get(key)?.record.running === true, out);
     work.items.flush(out);
     out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
   }
@@ -248,6 +254,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
         return this.#runs.count;
       case 'reservation':
         return this.#runs.budgets.firstReservation(question.key);
+      case 'call-reservation':
+        return this.#runs.accounting.describeReservation(question.key, question.id);
       case 'receipt':
         return openReceipt(items.withInputKey(keyDigest(question.key)));
       case 'pending':
@@ -255,7 +263,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       case 'signals':
         return this.#work.waits.describe(question.id);
       case 'parts':
-        return openParts(this.#work, question.id);
+        return openParts(this.#work, this.#runs.accounting, question.id);
       case 'takes-signal':
         return partition?.spans.isBranch(question.id) !== true && this.#work.waits.isOpen(question.id);
       case 'transfers':
@@ -319,7 +327,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
     if (retried !== undefined) return work.requeue(retried);
-    this.#runs.budgets.fire(timer);
+    this.#runs.budgets.fire(timer, now, out);
     const woken = work.waits.fire(timer, now, out);
     // Reset the loop detection for this input. A cycle of messages that waits for a timer in each round is intentional.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
@@ -395,7 +403,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === ChargeIntent.type) {
       const { key, spend, details, entry } = data as Charge;
-      out.answer(this.#runs.findShortage(key, spend ?? {}, context.now));
+      out.answer(this.#runs.accounting.findShortage(key, spend ?? {}, context.now));
       if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
       if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend, ...(details && { details }) }, context, out);
     } else if (type === flow.SignalIntent.type) {

@@ -200,6 +200,8 @@ export class Item {
   staged: Map<number, Json[]> | null = null;
   /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
+  /** Whether a model call inside one of its running steps waits for a budget. */
+  declare hasWaitingCall?: boolean;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
     this.key = key;

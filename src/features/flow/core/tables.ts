@@ -37,6 +37,7 @@ export const FLOW_TABLES = {
   count: { owner: 'none', reason: 'counters of agents' },
   instances: { owner: 'none', reason: 'the instances of shards' },
   'key-budget': { owner: 'none', reason: 'amounts under the hash of a key' },
+  reservation: { owner: 'none', reason: 'the amounts of running calls' },
   'key-rate': { owner: 'none', reason: 'times under the hash of a key' },
   memory: { owner: 'none', reason: 'an earlier format, which loading moves to `state`' },
   origin: { owner: 'none', reason: 'offsets in the logs of sources' },

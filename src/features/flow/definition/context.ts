@@ -2,6 +2,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { FlowMessage, Spend } from '../core/index.ts';
+import type { CallEstimate } from '../core/limits/budgets.ts';
 import type { AttributeChanges } from '../client/attributes.ts';
 import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
@@ -57,9 +58,14 @@ export interface StepOptions {
   readonly shouldRetry?: (error: unknown) => boolean | PromiseLike<boolean>;
   /** The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default: none. */
   readonly timeoutMs?: number;
-  /** The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. */
+  /**
+   * The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. If
+   * it is interrupted before it reports a cost, it is charged this amount.
+   */
   readonly reserve?: Spend;
-  /** @internal The step fails instead of waiting for a budget. */
+  /** @internal Set for a step that is one model call. */
+  readonly estimate?: () => CallEstimate;
+  /** @internal With `estimate`: the step fails instead of waiting for an exhausted budget. */
   readonly isOptional?: boolean;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;

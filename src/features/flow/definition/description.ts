@@ -24,6 +24,7 @@ import {
   type FlowEvent,
   type FlowPlan,
   FlowActor,
+  type Spend,
   type FlowActorOptions,
   isSystemAgent,
   findPlanProblems,
@@ -71,7 +72,7 @@ export interface FlowInternals {
    * In a cluster: whether the reservations of all nodes fit under `limit`. `agentName` is `WHOLE` for the budget of the whole
    * flow.
    */
-  readonly confirmReservation?: ((agentName: string, limit: Budget) => Promise<boolean>) | undefined;
+  readonly confirmReservation?: ((agentName: string, limit: Budget, ceiling?: Spend) => Promise<boolean>) | undefined;
   /**
    * In a cluster: whether this node still holds the partition. Checked before a handler or an operation starts. Once it is false,
    * nothing more is committed.
@@ -193,8 +194,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   };
   const warn = eventWarner();
   const confirm = options.confirmReservation;
-  const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent): Promise<boolean> => {
-    const answers = await Promise.all([limit && confirm!(agentName, limit), budget && confirm!(WHOLE, budget)]);
+  const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent, ceiling?: Spend): Promise<boolean> => {
+    const answers = await Promise.all([limit && confirm!(agentName, limit, ceiling), budget && confirm!(WHOLE, budget, ceiling)]);
     return !answers.includes(false);
   };
   return {

@@ -27,6 +27,7 @@ import {
   type Report,
   type Reservation,
   type RunOutcome,
+  type Spend,
   STATE_TABLE,
   type StatePart,
   statePrefix,
@@ -34,6 +35,7 @@ import {
   type StepEntry,
   TOOL_TYPE,
 } from '../core/index.ts';
+import type { ReservationState } from '../core/limits/accounting.ts';
 import { findAmbiguity, isSystemAgent, offerersByType } from '../core/plan.ts';
 import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
@@ -71,7 +73,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
-  readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
+  readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
   /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
@@ -88,7 +90,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
 
 type SharedServices = Omit<
   FlowServices,
-  'plan' | 'blobs' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
+  'plan' | 'blobs' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep' | 'describeReservation'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -279,6 +281,7 @@ export class FlowActivities {
         unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
+        describeReservation: (id) => this.#port.ask(FLOW_ACTOR, { ask: 'call-reservation', key, id }) as Promise<ReservationState>,
         ...services,
       };
       const start = (): Promise<RunOutcome> =>

@@ -494,11 +494,13 @@ class HandlerRun implements SuspendedRun {
     const { spends = 0, compensating } = this.#payload;
     const { outputTokens } = details;
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
+    if (scope?.budget !== undefined) scope.budget.hasSpent = true;
     void this.#execution.send({
       do: 'spend',
       spend,
       details: spendDetails(scope, report, spend),
       ...(scope && { at: scope.output.at }),
+      ...(scope?.budget && { attemptId: scope.budget.id }),
       ...(outputTokens !== undefined && { outputTokens }),
     });
     this.#environment.flow?.trace?.spend({ ...details, ...spend });

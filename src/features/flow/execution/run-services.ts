@@ -6,7 +6,8 @@ import type { Json, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from '../definition/context.ts';
-import type { AgentPayload, FlowAgent, Reservation, RunOutcome, StatePart } from '../core/index.ts';
+import type { AgentPayload, FlowAgent, Reservation, RunOutcome, Spend, StatePart } from '../core/index.ts';
+import type { ReservationState } from '../core/limits/accounting.ts';
 import type { StepLink } from './execution-types.ts';
 import type { WriterSource } from '../streams/publisher.ts';
 import type { ReplayRules } from './replay-check.ts';
@@ -61,8 +62,10 @@ export interface FlowServices {
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
+  /** Whether the call with this id, inside a running step, has got its reservation. */
+  readonly describeReservation: (id: string) => Promise<ReservationState>;
   /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
-  readonly confirmReservation: (() => Promise<boolean>) | undefined;
+  readonly confirmReservation: ((ceiling?: Spend) => Promise<boolean>) | undefined;
   /**
    * The results of this message's finished steps whose commit is not confirmed yet, by idempotency key. A later run sends them
    * again instead of repeating the step. Null stands for `undefined`.

@@ -81,6 +81,7 @@ const STEP_RULES = {
   shouldRetry: is.function,
   timeoutMs: aTimeLimit,
   reserve: findInvalidReserve,
+  estimate: is.function,
   isOptional: is.boolean,
   ledger: is.boolean,
 };
@@ -381,7 +382,7 @@ export class Operations {
         : this.#causedWork && [this.#causedWork.forward()];
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
-      if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve && { reserve }))) return;
       // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
       // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;

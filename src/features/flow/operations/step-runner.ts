@@ -28,10 +28,12 @@ import {
   type LoggedOperation,
   type ModelNote,
   type Operation,
-  type Spend,
   type StepNote,
   type StoredError,
 } from '../core/index.ts';
+import type { BudgetRequest } from '../core/handlers/steps.ts';
+import type { CallEstimate } from '../core/limits/budgets.ts';
+import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from '../failures.ts';
@@ -60,6 +62,8 @@ export interface StepScope extends StepSpending {
   readonly name: string;
   readonly step: Step;
   readonly output: StepOutput;
+  /** Set if a budget covers the step. */
+  readonly budget: StepBudget | undefined;
   /** How many deterministic random values the step has drawn. */
   draws: number;
 }
@@ -68,7 +72,7 @@ export interface StepRunnerOptions {
   readonly execution: Execution;
   readonly publisher: Publisher;
   readonly environment: () => RunEnvironment;
-  readonly payload: Pick<AgentPayload, 'named' | 'repeat'>;
+  readonly payload: Pick<AgentPayload, 'named' | 'repeat' | 'run'>;
   /** The idempotency key of the message. */
   readonly idempotencyKey: string;
   /** The retry policy of the agent. */
@@ -112,6 +116,16 @@ export function runningStep(): { readonly step: Step; readonly at: number } | un
   return scope?.output.isOpen === true ? { step: scope.step, at: scope.output.at } : undefined;
 }
 
+/**
+ * Reserves for a model call inside the running step, and waits until the budgets have room. The reservation ends with the step at
+ * the latest. Outside a step, without a budget, or if the step has reserved for itself, this does nothing.
+ */
+export async function reserveInStep(estimate: () => CallEstimate, signal?: AbortSignal): Promise<SettleCall> {
+  const scope = stepScopes.getStore();
+  if (scope?.budget === undefined) return () => {};
+  return await scope.budget.reserveCall(estimate, AbortSignal.any([scope.step.signal, ...(signal === undefined ? [] : [signal])]));
+}
+
 const refusingSteps = new WeakSet<Step>();
 
 /** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
@@ -134,6 +148,7 @@ export class StepRunner {
   readonly #options: StepRunnerOptions;
   /** How many steps of each name and branch were started. */
   readonly #counts = new Map<string, number>();
+  #attemptCount = 0;
 
   constructor(options: StepRunnerOptions) {
     this.#options = options;
@@ -183,19 +198,16 @@ export class StepRunner {
    * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
    * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
    */
-  async admit(operation: Operation, reserve?: Spend, isOptional = false): Promise<boolean> {
+  async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
-    await execution.send({
-      do: 'admit',
-      ...operation,
-      ...(reserve === undefined ? {} : { reserve }),
-      ...(isOptional && { isOptional }),
-    });
+    await execution.send({ do: 'admit', ...operation, ...request });
     if (execution.isAbandoned(operation.at)) return false;
     if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
-    if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
+    const { reserve, ceiling } = request;
+    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false)
+      return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;
   }
@@ -277,6 +289,24 @@ export class StepRunner {
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
+  /** Admits an attempt of a step under a budget. Resolves with null if it must not start. */
+  async #admitAttempt(plan: StepPlan, operation: Operation, environment: RunEnvironment): Promise<StepBudget | null> {
+    const { execution, payload } = this.#options;
+    const id = `${payload.run}-${(this.#attemptCount += 1)}`;
+    // An exhausted budget would never let a suspended step continue, so an optional one reserves inside its function.
+    if (plan.isOptional === true) return new StepBudget(id, false, execution, environment);
+
+    const { reserve } = plan;
+    const { ceiling, expected = reserve, details = {} } = plan.estimate?.() ?? {};
+    // A metered agent commits its spending while it works.
+    const pending = environment.flow?.plan.isMetered === true ? undefined : expected && { id, expected, details };
+    const budget = new StepBudget(id, pending !== undefined, execution, environment);
+    const amount = reserve === undefined ? ceiling && { ceiling } : { reserve };
+    if (await this.admit(operation, { ...amount, ...(pending && { pending }) })) return budget;
+    budget.end(false);
+    return null;
+  }
+
   /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */
   async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
     const { execution, publisher } = this.#options;
@@ -290,8 +320,10 @@ export class StepRunner {
     let tookMs = 0;
     let hasWritten = false;
     if (result === undefined) {
+      // The reservation can share the commit that the barrier waits for.
+      const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
       if (this.barrier !== null) await this.barrier;
-      if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve, plan.isOptional)) : execution.isOver) return;
+      if (budget === null || execution.isOver) return budget?.end(false);
       let value: unknown;
       const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
@@ -301,9 +333,11 @@ export class StepRunner {
       const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       this.running += 1;
       try {
-        value = await this.#callStepFunction(plan, attempt, environment, output);
+        value = await this.#callStepFunction(plan, attempt, environment, output, budget);
+        budget?.end(false);
         tookMs = elapsed();
       } catch (thrown) {
+        budget?.end(environment.io.signal.aborted || execution.isAbandoned(operation.at));
         tookMs = elapsed();
         // Keep what a cancelled step has written, like the partial answer of a chat that the user has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
@@ -354,10 +388,11 @@ export class StepRunner {
 
   /** Calls the step's function within its scope, tracing span and time limit. */
   #callStepFunction(
-    { name, run, idempotencyKey, timeoutMs }: StepPlan,
+    { name, run, idempotencyKey, timeoutMs, estimate, isOptional }: StepPlan,
     attempt: number,
     environment: RunEnvironment,
     output: StepOutput,
+    budget: StepBudget | undefined,
   ): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
@@ -371,7 +406,12 @@ export class StepRunner {
       ]));
     });
     const trace = environment.flow?.trace ?? null;
-    const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, draws: 0 }, run, step);
+    const runReserved: StepFunction =
+      isOptional === true && budget !== undefined && estimate !== undefined
+        ? () => budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
+ try { return await run(step); } finally { settle(); } })
+        : run;
+    const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, budget, draws: 0 }, runReserved, step);
     const call = (): Promise<unknown> =>
       environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();
@@ -381,8 +421,15 @@ export class StepRunner {
       const error = new TimeoutError(`step "${name}" did not finish within ${timeoutMs} ms`);
       reject(error);
       timeout.abort(error);
+      budget?.end(true);
     };
-    const cancel = timeoutMs === Infinity ? null : environment.after(timeoutMs!, expire);
+    let cancel: (() => void) | undefined;
+    const setTimerRunning = (isRunning: boolean): void => {
+      cancel?.();
+      cancel = isRunning && timeoutMs !== Infinity ? environment.after(timeoutMs!, expire) : undefined;
+    };
+    setTimerRunning(true);
+    if (budget !== undefined) budget.setTimerRunning = setTimerRunning;
     return Promise.race([call(), timedOut]).finally(() => {
       cancel?.();
       restore();

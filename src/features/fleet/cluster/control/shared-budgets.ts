@@ -14,6 +14,7 @@ import {
   type SharedBudgets,
   type Spend,
   totalBudget,
+  withoutCeilings,
 } from '../../../flow/core/limits/budgets.ts';
 
 export const READ_MS = 100;
@@ -50,7 +51,7 @@ export class NodeBudgets {
    * Each node commits its reservation before it calls this. So if two nodes reserve the same remaining amount, at least one of
    * them sees both reservations.
    */
-  confirm(budgetName: string, limit: Budget): Promise<boolean> {
+  confirm(budgetName: string, limit: Budget, ceiling?: Spend): Promise<boolean> {
     const since = performance.now();
     return new Promise((resolve) => {
       const end = (fits: boolean): void => {
@@ -60,7 +61,7 @@ export class NodeBudgets {
       };
       const reader = (): void => {
         if (this.#readAt >= since)
-          end(coversReservations(totalBudget(this.#lastReading.get(budgetName)?.values() ?? [], limit, Date.now())));
+          end(coversReservations(this.#total(budgetName, limit, Date.now()), ceiling));
       };
       const timeout = setTimeout(end, CONFIRM_MS_MAX, false);
       this.#readingListeners.add(reader);
@@ -83,16 +84,16 @@ export class NodeBudgets {
     );
     return {
       update: (budgetName, account) => void own.set(budgetName, account),
-      pausedUntil: (budgetName, limit, now, wanted) => this.#pausedUntil(budgetName, limit, now, wanted),
+      pausedUntil: (...args) => this.#pausedUntil(...args),
       total: (budgetName, limit, now) => this.#total(budgetName, limit, now),
     };
   }
 
   /** Totals a budget from the last reading, using the newer in-memory accounts for this node's own partitions. */
-  #total(budgetName: string, limit: Budget, now: Millis): BudgetStatus {
+  #total(budgetName: string, limit: Budget, now: Millis, ignoresCeilings = false): BudgetStatus {
     const accounts = new Map(this.#lastReading.get(budgetName));
     for (const [partition, own] of this.#localAccounts) if (own.has(budgetName)) accounts.set(partition, own.get(budgetName)!);
-    return totalBudget(accounts.values(), limit, now);
+    return totalBudget(ignoresCeilings ? Array.from(accounts.values(), withoutCeilings) : accounts.values(), limit, now);
   }
 
   /**
@@ -103,7 +104,7 @@ export class NodeBudgets {
    * - It also waits for the next reading if too little is left after this node's spending since then, or if this node has spent
    * its 1/N share.
    */
-  #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
+  #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted?: Spend, ignoresCeilings?: boolean): Millis | null {
     const {
       exhausted,
       resumesAt,
@@ -111,7 +112,7 @@ export class NodeBudgets {
     } = totalBudget(this.#lastReading.get(budgetName)?.values() ?? [], limit, now);
     if (exhausted) return resumesAt ?? Infinity;
     if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
-    const total = this.#total(budgetName, limit, now);
+    const total = this.#total(budgetName, limit, now, ignoresCeilings);
     const { used } = total;
     const isUsedUp = total.exhausted || (wanted !== undefined && !canAfford(total, wanted));
     const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>

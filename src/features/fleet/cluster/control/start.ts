@@ -183,7 +183,7 @@ function shareBudgets(
   stopping: AbortSignal,
 ): { readonly of: NodeControl['budgets']; readonly ended: () => Promise<void> } {
   const budgets = new NodeBudgets();
-  let reading: Promise<void> | undefined;
+  let reading: ReturnType<typeof repeat> | undefined;
   let exhausted: readonly string[] = [];
   const read = async (): Promise<void> => {
     const readAt = performance.now();
@@ -196,10 +196,10 @@ function shareBudgets(
       return totalBudget(all.values(), limit, Date.now()).exhausted ? [budgetName] : [];
     });
   };
-  const startReading = (): Promise<void> => {
+  const startReading = (): ReturnType<typeof repeat> => {
     const loop = repeat(() => READ_MS, stopping, read);
     loop.wake();
-    return loop.ended;
+    return loop;
   };
   node.monitor({
     degraded: () =>
@@ -209,12 +209,15 @@ function shareBudgets(
     metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
   });
   return {
-    ended: async () => reading,
+    ended: async () => reading?.ended,
     of(host, closed) {
       const shared = budgets.of(host, closed);
       return {
         ...shared,
-        confirm: (budgetName, limit) => budgets.confirm(budgetName, limit),
+        confirm(...args) {
+          reading?.wake(); // a call should not wait for the next regular reading
+          return budgets.confirm(...args);
+        },
         pausedUntil: (...args) => ((reading ??= startReading()), shared.pausedUntil(...args)),
       };
     },

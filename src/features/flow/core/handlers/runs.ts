@@ -27,15 +27,15 @@ import type { Refusal } from '../../../../core/protocol/index.ts';
 import { nextRetry } from '../../../../core/structures/index.ts';
 import { OUTPUT_AGENT } from '../approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
-import { toAmount, Budgets, type Spend, type SpendDetails } from '../limits/budgets.ts';
+import { Accounting } from '../limits/accounting.ts';
+import { Budgets } from '../limits/budgets.ts';
 import { CanaryReleases } from '../canary-releases.ts';
 import type { Item } from '../items.ts';
-import { awaitsAllowance, poolGroup } from '../limits/key-limits.ts';
+import { poolGroup } from '../limits/key-limits.ts';
 import { reportLeftovers } from '../reports/leftovers.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
 import { isSystemAgent, MESH_AGENT, WHOLE } from '../plan.ts';
 import { RATE_TABLE } from '../limits/rate.ts';
-import { anonymousUser } from '../users.ts';
 import {
   type AgentPayload,
   type Emitted,
@@ -46,15 +46,14 @@ import {
   type Suspended,
 } from './run-payload.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
-import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
+import { EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import { linkToUser, linkState } from '../retention/user-index.ts';
 import { addToThread, applyWrite, discardStream } from '../reports/views.ts';
 import { inheritedOptions, type Workload } from '../workload.ts';
 import { encodeSession, pickUser, withUser } from '../users.ts';
-import { covers } from '../limits/key-budget.ts';
 import { hasThreads } from '../threads.ts';
-import type { ColdEffects, Effects } from '../tables.ts';
+import type { ColdEffects } from '../tables.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -75,6 +74,7 @@ const BUDGET_CHECK_TIMER = '#budget-check';
 export class HandlerRuns {
   readonly editions: CanaryReleases;
   readonly budgets: Budgets;
+  readonly accounting: Accounting;
   readonly states: States = new States();
   /** By agent: the breakers that are open. */
   readonly breakers: Map<string, BreakerStatus> = new Map();
@@ -116,10 +116,11 @@ export class HandlerRuns {
       budget,
       work.options.partition?.budgets,
     );
+    this.accounting = new Accounting(work, this.budgets);
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.spending.spentBefore = () => this.budgets.spentBy(WHOLE);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
-    work.onReservedCallEnded = (item, at, out) => this.#releaseReservation(item, at, out);
+    work.onReservedCallEnded = (item, at, out) => this.accounting.release(item, at, out);
   }
 
   /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
@@ -146,7 +147,7 @@ export class HandlerRuns {
     if (this.isStopped) return;
     const { now } = context;
     const { lines, items, keyLimits } = this.#workload;
-    this.#admitWaiting(now, out);
+    this.accounting.admitWaiting(now, out);
     const isIsolating = this.#startSuspect(context, out);
     for (const queue of lines.values()) {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
@@ -247,7 +248,9 @@ export class HandlerRuns {
     const work = this.#workload;
     const { now } = context;
     const item = work.items.get(report.key);
-    if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report, now, out);
+    if (report.do === 'spend') return this.accounting.report(report, now, out);
+    if (report.do === 'settle')
+      return this.accounting.reservations.settle(report.key, report.id, report.isInterrupted === true, now, out);
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
@@ -269,7 +272,7 @@ export class HandlerRuns {
         return work.items.save(item); // force a commit, because the journal only records inputs that cause a commit
       case 'store': {
         const { value, error } = report;
-        this.#releaseReservation(item, report.at, out);
+        this.accounting.release(item, report.at, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
       case 'checkpoint':
@@ -277,22 +280,12 @@ export class HandlerRuns {
       case 'wait':
         return work.waits.begin(item, report, now, out);
       case 'admit':
-        if (this.#refuseOverCost(item, report, out)) return;
-        if (
-          work.keyLimits.admit(item, report.at, report.reserve) &&
-          this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)
-        )
-          return;
-        this.#releaseReservation(item, report.at, out);
-        if (report.isOptional === true) {
-          const message = `"${report.name}" was skipped, because its budget has no room`;
-          return work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
-        }
-        work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
-        return work.waits.awaitBudget(item, report, report.reserve, out);
+        return this.accounting.admit(item, report, now, out);
+      case 'reserve':
+        return this.accounting.reserveInStep(item, report, now, out);
       case 'pause': {
         const { error, name: step, attempt } = report;
-        this.#releaseReservation(item, report.at, out);
+        this.accounting.release(item, report.at, out);
         if (error !== undefined) {
           this.#countFailure(item.record.agent, now, out);
           work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
@@ -359,9 +352,9 @@ export class HandlerRuns {
     const { agent, breaker } = work.queueFor(item);
     const wasOpen = breaker.isOpen;
     const attempt = item.failures + 1;
-    this.budgets.release(key, undefined, out);
+    this.accounting.endRun(item, context.now, out);
     this.#applyOutcome(item, outcome, context, out);
-    this.reserveForCalls(item, out);
+    this.accounting.reserveForCalls(item, out);
     // A suspect is restarted without passing through its queue, so it keeps its per-key permit.
     if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
     // A step of this item waits for a larger allowance, so check the waiting operations again.
@@ -372,33 +365,6 @@ export class HandlerRuns {
     this.breakers.set(agent.name, { since: context.now, error });
     out.put(BREAKER_TABLE, agent.name, { since: context.now, error, message: item.id });
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
-  }
-
-  /**
-   * Restores the budget reservations of the item's open calls. Reservations end with a run and with the process, but the members
-   * of a mesh keep spending while the handler is suspended.
-   */
-  reserveForCalls(item: Item, out: Effects): void {
-    for (const { record } of this.#workload.calls.openCallees(item.key)) {
-      const { at, reserve } = record.caller!;
-      if (reserve === undefined) continue;
-      this.budgets.hold(item.record.agent, item.key, at, reserve, out);
-      if (item.record.allowance !== undefined) (item.reserved ??= new Map()).set(at, toAmount(reserve));
-    }
-  }
-
-  /**
-   * Describes the first spending limit of the item that has nothing left, or less than `wanted`. Returns null if there is none.
-   */
-  findShortage(key: string, wanted: Spend, now: Millis): string | null {
-    const agent = key.slice(0, key.indexOf('/'));
-    const accountName = this.budgets.findExhaustedAccount(agent, wanted, now);
-    if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
-    const { allowance, spentUsd = 0 } = this.#workload.items.get(key)?.record ?? {};
-    if (allowance !== undefined && !covers(allowance, toAmount(wanted)))
-      return `the budget of this key of the agent ${agent} is exhausted`;
-    const left = toAmount({ tokens: Infinity, usd: (this.#workload.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
-    return covers(left, toAmount(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
   }
 
   /**
@@ -502,41 +468,6 @@ export class HandlerRuns {
     }
   }
 
-  /**
-   * Fails an operation that does not fit under the agent's `maxCostUsd`, and returns whether it did. Unlike a budget, that limit
-   * never renews, so waiting would not help. Compensations, whose positions start at `COMPENSATIONS`, always run.
-   */
-  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
-    const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
-    if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
-    const spent = item.record.spentUsd ?? 0;
-    const wanted = report.reserve?.usd ?? 0;
-    if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
-    const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
-    this.#releaseReservation(item, report.at, out);
-    this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
-    return true;
-  }
-
-  #releaseReservation(item: Item, at: number, out: Effects): void {
-    this.budgets.release(item.key, at, out);
-    item.reserved?.delete(at);
-  }
-
-  /** Wakes the handlers whose operations fit into their budgets now. */
-  #admitWaiting(now: Millis, out: ColdEffects): void {
-    const { lines, waits, items } = this.#workload;
-    if (!this.budgets.takeChange()) return;
-    for (const agent of lines.keys()) {
-      if (this.budgets.isPaused(agent, now, out)) continue;
-      waits.admitWaiting(
-        agent,
-        (key, at, reserve) => !awaitsAllowance(items.get(key)!) && this.budgets.admit(agent, key, at, reserve, now, out),
-        out,
-      );
-    }
-  }
-
   #finishCompensation(item: Item, { steps = [] }: Completed, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     work.queueFor(item).end(item.key, 'unclear', context.now);
@@ -564,7 +495,7 @@ export class HandlerRuns {
     // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#workload.suspects.remove(item);
-    this.#spend(agent, item, report, now, out);
+    this.accounting.spend(item.key, report, now, out);
   }
 
   #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
@@ -572,29 +503,6 @@ export class HandlerRuns {
     const { owner } = stateOwner(agent, this.#workload.laneFor(item));
     this.states.change(owner, change, parts, out);
     if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
-  }
-
-  #spend(
-    agent: string,
-    item: Item | undefined,
-    { spend, details }: { readonly spend: Spend; readonly details?: SpendDetails },
-    now: Millis,
-    out: ColdEffects,
-  ): void {
-    // An anonymous user stands for a single input. The journals of earlier releases have no `details`, and must replay unchanged.
-    const { user, correlation = '' } = item?.record ?? {};
-    if (details !== undefined)
-      this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);
-    this.#workload.series.advance(agent, now, out);
-    this.budgets.spend(agent, spend, now, out);
-    if (item === undefined) return;
-    const { tokens = 0, usd = 0 } = spend;
-    this.#workload.keyLimits.spend(item, spend, now, out);
-    if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined)
-      item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
-    const before = item.record.usage ?? { tokens: 0, usd: 0 };
-    item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
-    this.#workload.items.save(item);
   }
 
   /**

@@ -10,6 +10,7 @@
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../../core/kernel/index.ts';
 import type { Spend, SpendDetails } from '../limits/budgets.ts';
+import type { PendingCost } from '../limits/reservations.ts';
 import type { ErasureRequest } from '../retention/erasure-request.ts';
 import type { ExpiryRequest } from '../retention/expiry-request.ts';
 import type { Attributes, InputOptions } from '../input-options.ts';
@@ -220,6 +221,13 @@ export type MessageRequest =
       readonly userField?: string;
     };
 
+/** What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model call. */
+export interface BudgetRequest {
+  readonly reserve?: Spend;
+  readonly ceiling?: Spend;
+  readonly pending?: PendingCost;
+}
+
 /** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
 export type StepRequest =
   | StepNote
@@ -257,8 +265,11 @@ export type StepRequest =
       readonly to?: string;
       readonly reserve?: Spend;
     })
-  /** Asks whether the budgets allow the operation. If not, it is paused. */
-  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend; readonly isOptional?: boolean })
+  /** Asks whether the budgets allow the operation. If not, it is paused. Only journals of earlier releases have `isOptional`. */
+  | (Operation & BudgetRequest & { readonly do: 'admit'; readonly isOptional?: boolean })
+  /** Reserves for a model call inside a running step, if the budgets have room. */
+  | { readonly do: 'reserve'; readonly ceiling: Spend; readonly pending: PendingCost }
+  | { readonly do: 'settle'; readonly id: string; readonly isInterrupted?: true }
   | (Operation & {
       readonly do: 'pause';
       readonly ms: number;
@@ -287,6 +298,8 @@ export type StepRequest =
       readonly details?: SpendDetails;
       readonly at?: number;
       readonly outputTokens?: number;
+      /** Under a budget: the `PendingCost.id` of the step's attempt. */
+      readonly attemptId?: string;
     }
   /**
    * Commits state and spending while the handler is still running, for agents that use a meter (see `meter.ts`). `parts` is the

@@ -52,6 +52,7 @@ export interface Wait extends Operation {
   /** Set if the operation starts again when the wait is over. Without `until` it waits for a budget. */
   readonly isPause?: true;
   readonly reserve?: Spend;
+  readonly ceiling?: Spend;
   /** Set if it waits for another message. See `message-requests.ts`. */
   readonly request?: MessageRequest;
   /** While that message is searched for: how many partitions have yet to answer, and those to ask after them. */
@@ -185,11 +186,12 @@ export class Waits {
   }
 
   /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
-  awaitBudget(item: Item, operation: Operation, reserve: Spend | undefined, out: Effects): void {
+  awaitBudget(item: Item, operation: Operation & Pick<Wait, 'reserve' | 'ceiling'>, out: Effects): void {
+    const { reserve, ceiling } = operation;
     this.#items.append(item, { is: 'paused', ...operationIdentity(operation) }, out);
     this.store(
       item,
-      { ...operationIdentity(operation), until: null, isPause: true, ...(reserve === undefined ? {} : { reserve }) },
+      { ...operationIdentity(operation), until: null, isPause: true, ...(reserve && { reserve }), ...(ceiling && { ceiling }) },
       out,
     );
   }
@@ -199,9 +201,9 @@ export class Waits {
   }
 
   /** Resumes those of the agent's operations that now fit into the budgets. It asks `admit` about each, the oldest first. */
-  admitWaiting(agent: string, admit: (key: string, at: number, reserve: Spend | undefined) => boolean, out: Effects): void {
+  admitWaiting(agent: string, admit: (key: string, wait: Wait) => boolean, out: Effects): void {
     for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
-      if (!admit(key, wait.at, wait.reserve)) continue;
+      if (!admit(key, wait)) continue;
       this.remove(key, wait, out);
       this.#options.append(this.#items.get(key)!, { is: 'due', at: wait.at }, out);
     }

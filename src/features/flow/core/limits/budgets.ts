@@ -6,6 +6,9 @@
  * An item is one message at one agent, with the key `<agent>/<message id>`. An operation is a step or call of its handler, and
  * the parameter `at` is the operation's position in the item's step log.
  *
+ * A step with the option `reserve` starts when its whole amount fits. A model call reserves a generous *ceiling* instead, and starts
+ * while anything is left, so that only one call can exceed a budget. Ceilings do not delay operations that reserve nothing.
+ *
  * An agent with `isMetered` is an exception: an exhausted budget does not pause it. Only those of its steps that reserve an
  * amount have to wait, and they may be granted less than they ask for.
  */
@@ -24,6 +27,9 @@ export const BUDGET_TABLE = 'budget';
 export const BUDGET_TIMER = '#budget';
 
 const SHARED_TIMER = '#budget-shared';
+const LAPSE_TIMER = '#budget-lapse';
+/** How long a ceiling is kept for a call that was woken. Its handler may be unable to start, as at a limit of its key. */
+const LAPSE_MS = 2_000;
 const NANO = 1e9; // amounts are summed as whole nanodollars, so that ten times 0.1 is exactly 1
 const SPEND_MAX = 1e15; // keeps every sum finite
 const LABEL_CHARS_MAX = 256;
@@ -49,6 +55,18 @@ export interface SpendDetails {
   /** The attempts of a coding agent that reported no cost. */
   readonly unknownAttempts?: number;
 }
+
+/** The cost of a model call that has not started. */
+export interface CallEstimate {
+  /** What it reserves. */
+  readonly ceiling: Spend;
+  /** What it is charged if it is interrupted. */
+  readonly expected: Spend;
+  readonly details: SpendDetails;
+}
+
+/** What holds a reservation within an item: the position of an operation, or the id of a call inside a step. */
+export type Slot = number | string;
 
 /**
  * A charge for work that was done outside a handler. `key` is the key of the item that pays, which need not exist, and `entry` is
@@ -113,12 +131,18 @@ export interface Amount {
   readonly nanoUsd: number;
 }
 
+interface Held extends Amount, Omit<Reservation, 'usd'> {
+  readonly isCeiling?: true;
+  readonly lapsesAt?: Millis | undefined;
+}
+
 export interface Account {
   readonly limit: Budget | null;
   readonly total: Amount;
   /** Spent in the window that contains `at`. */
   readonly window: Amount;
-  readonly reserved?: Amount;
+  /** `ceilings` is the part that model calls have reserved. */
+  readonly reserved?: Amount & { readonly ceilings?: Amount };
   /** The time of the last spending. */
   readonly at: Millis;
   readonly exhausted: boolean;
@@ -133,7 +157,7 @@ export interface SharedBudgets {
    * Returns null if a handler, or an operation that reserves `wanted`, may start. Otherwise returns when to ask again, which may
    * be `Infinity`.
    */
-  pausedUntil(accountName: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
+  pausedUntil(accountName: string, limit: Budget, now: Millis, wanted?: Spend, ignoresCeilings?: boolean): Millis | null;
   /** The sum of the accounts of all partitions. */
   total(accountName: string, limit: Budget, now: Millis): BudgetStatus;
 }
@@ -150,8 +174,9 @@ export class Budgets {
   readonly #shared: SharedBudgets | undefined;
   /** When `SHARED_TIMER` fires, to check the cluster-wide spending again. */
   #recheckAt = Infinity;
-  /** The open reservations, by item key and then by operation position. They are not stored, so they end with the process. */
-  readonly #reservations = new Map<string, Map<number, Amount & Omit<Reservation, 'usd'>>>();
+  /** The open reservations, by item key and then by slot. `reservations.ts` stores those whose calls have started. */
+  readonly #reservations = new Map<string, Map<Slot, Held>>();
+  #hasLapseTimer = false;
   readonly #metered = new Set<string>();
   #mayHaveFreedBudget = true;
 
@@ -229,50 +254,60 @@ export class Budgets {
     // A metered agent may be granted less than it asked for. `shortage` then tells whether waiting would grant more.
     const { usd, ...shortage } = this.#affordable(agent, reserve?.usd ?? 0, now);
     const wanted = { ...reserve, usd };
-    const fits = (accountName: string): boolean => {
-      const account = this.#accounts.get(accountName);
-      if (account?.limit == null) return true;
-      return (
-        canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isBlockedClusterWide(accountName, now, out, wanted)
-      );
-    };
-    if (!fits(agent) || !fits(WHOLE)) return false;
-    if (reserve !== undefined) this.hold(agent, itemKey, at, wanted, out, shortage);
+    if (!this.#fits(agent, wanted, reserve === undefined, now, out)) return false;
+    if (reserve !== undefined) this.hold(itemKey, at, wanted, out, shortage);
     return true;
+  }
+
+  /** Whether a model call may start: the budgets have something left beside all reservations. */
+  hasRoom(agent: string, now: Millis, out: Effects): boolean {
+    return !this.isPaused(agent, now, out) && this.#fits(agent, {}, false, now, out);
+  }
+
+  /** Reserves the ceiling of a model call. `wokenAt` is set if the call has waited, and has yet to ask again. */
+  holdForCall(itemKey: string, slot: Slot, ceiling: Spend, out: Effects, wokenAt?: Millis): void {
+    const lapsesAt = wokenAt === undefined ? undefined : wokenAt + LAPSE_MS;
+    this.#hold(itemKey, slot, { ...toAmount(ceiling), ...NO_SHORTAGE, isCeiling: true, lapsesAt }, out);
+    if (lapsesAt !== undefined) this.#setLapseTimer(lapsesAt, out);
+  }
+
+  /** The sum of the item's reservations. */
+  reservedBy(itemKey: string): Amount {
+    return [...(this.#reservations.get(itemKey)?.values() ?? [])].reduce<Amount>(addAmounts, ZERO);
+  }
+
+  /** The exhausted budgets that pause the agent. */
+  findPausing(agent: string, now: Millis): BudgetStatus[] {
+    if (!this.#limits.has(agent) || this.#metered.has(agent)) return [];
+    return [agent, WHOLE].flatMap((accountName) => this.#total(accountName, now) ?? []).filter(({ exhausted }) => exhausted);
   }
 
   /** Reserves an amount without checking whether it fits. */
   hold(
-    agent: string,
     itemKey: string,
     at: number,
     amount: Spend,
     out: Effects,
     shortage: Omit<Reservation, 'usd'> = NO_SHORTAGE,
   ): void {
-    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount & typeof shortage>();
-    this.#reservations.set(itemKey, held.set(at, { ...toAmount(amount), ...shortage }));
-    this.#reserve(agent, toAmount(amount), out);
+    this.#hold(itemKey, at, { ...toAmount(amount), ...shortage }, out);
   }
 
   /** Returns the first account (the agent or `WHOLE`) that has nothing left, or less than `wanted`. Reservations are ignored. */
   findExhaustedAccount(agent: string, wanted: Spend, now: Millis): string | undefined {
     return [agent, WHOLE].find((accountName) => {
-      const account = this.#accounts.get(accountName);
-      if (account?.limit == null) return false;
-      const { reserved: _, ...status } =
-        this.#shared?.total(accountName, account.limit, now) ?? totalBudget([account], account.limit, now);
-      return !canAfford(status, wanted);
+      const status = this.#total(accountName, now);
+      return status !== null && !canAfford({ ...status, reserved: inDollars(ZERO) }, wanted);
     });
   }
 
   /**
    * Whether an operation fits into `leftUsd`, which is what the item may still spend. After subtracting the item's other
-   * reservations, something must be left, and at least `wantedUsd`.
+   * reservations, apart from ceilings, something must be left, and at least `wantedUsd`.
    */
   fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
     let left = Math.round(leftUsd * NANO);
-    for (const [position, { nanoUsd }] of this.#reservations.get(itemKey) ?? []) if (position !== at) left -= nanoUsd;
+    for (const [slot, { nanoUsd, isCeiling }] of this.#reservations.get(itemKey) ?? []) if (slot !== at && isCeiling !== true) left -= nanoUsd;
     return left >= Math.max(1, Math.round(wantedUsd * NANO));
   }
 
@@ -284,22 +319,30 @@ export class Budgets {
       : { usd: reservation.nanoUsd / NANO, renewsAt: reservation.renewsAt, isWhole: reservation.isWhole };
   }
 
-  /** Releases the item's reservation for the operation `at`, or all of its reservations. */
-  release(itemKey: string, at: number | undefined, out: Effects): void {
+  /** Releases the item's reservation in this slot, or all of its reservations. */
+  release(itemKey: string, only: Slot | undefined, out: Effects): void {
     const held = this.#reservations.get(itemKey);
     if (held === undefined) return;
-    for (const [position, { tokens, nanoUsd }] of held) {
-      if (position !== (at ?? position)) continue;
-      held.delete(position);
-      this.#reserve(itemKey.slice(0, itemKey.indexOf('/')), { tokens: -tokens, nanoUsd: -nanoUsd }, out);
+    for (const slot of only === undefined ? held.keys() : [only]) {
+      const reservation = held.get(slot);
+      if (reservation === undefined) continue;
+      held.delete(slot);
+      this.#reserve(itemKey, { ...reservation, ...negate(reservation) }, out);
       this.#mayHaveFreedBudget = true;
     }
     if (held.size === 0) this.#reservations.delete(itemKey);
   }
 
   /** Call whenever a timer of the actor fires. */
-  fire(timer: string): void {
+  fire(timer: string, now: Millis, out: Effects): void {
     if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveFreedBudget = true;
+    if (timer !== LAPSE_TIMER) return;
+    this.#hasLapseTimer = false;
+    for (const [itemKey, held] of this.#reservations)
+      for (const [slot, { lapsesAt = Infinity }] of held) {
+        if (lapsesAt <= now) this.release(itemKey, slot, out);
+        else if (lapsesAt !== Infinity) this.#setLapseTimer(lapsesAt, out);
+      }
   }
 
   /** Whether operations that were refused may fit now. `takeChange` resets it. */
@@ -343,18 +386,47 @@ export class Budgets {
     return granted;
   }
 
-  #reserve(agent: string, amount: Amount, out: Effects): void {
-    for (const accountName of [agent, WHOLE]) {
+  /** An account summed over all partitions, or null if it has no limit. */
+  #total(accountName: string, now: Millis): BudgetStatus | null {
+    const account = this.#accounts.get(accountName);
+    if (account?.limit == null) return null;
+    return this.#shared?.total(accountName, account.limit, now) ?? totalBudget([account], account.limit, now);
+  }
+
+  #fits(agent: string, wanted: Spend, ignoresCeilings: boolean, now: Millis, out: Effects): boolean {
+    return [agent, WHOLE].every((accountName) => {
       const account = this.#accounts.get(accountName);
-      if (account?.limit != null)
-        this.#put(accountName, { ...account, reserved: addAmounts(account.reserved ?? ZERO, amount) }, out);
+      if (account?.limit == null) return true;
+      const status = budgetStatus((ignoresCeilings ? withoutCeilings(account) : account) as unknown as Json);
+      return canAfford(status, wanted) && !this.#isBlockedClusterWide(accountName, now, out, wanted, ignoresCeilings);
+    });
+  }
+
+  #setLapseTimer(at: Millis, out: Effects): void {
+    if (!this.#hasLapseTimer) out.timer(LAPSE_TIMER, at);
+    this.#hasLapseTimer = true;
+  }
+
+  #hold(itemKey: string, slot: Slot, held: Held, out: Effects): void {
+    this.release(itemKey, slot, out);
+    this.#reservations.set(itemKey, (this.#reservations.get(itemKey) ?? new Map<Slot, Held>()).set(slot, held));
+    this.#reserve(itemKey, held, out);
+  }
+
+  #reserve(itemKey: string, change: Held, out: Effects): void {
+    for (const accountName of [itemKey.slice(0, itemKey.indexOf('/')), WHOLE]) {
+      const account = this.#accounts.get(accountName);
+      if (account?.limit == null) continue;
+      const { reserved } = account;
+      const ceilings = change.isCeiling && { ceilings: addAmounts(reserved?.ceilings ?? ZERO, change) };
+      this.#put(accountName, { ...account, reserved: { ...reserved, ...addAmounts(reserved ?? ZERO, change), ...ceilings } }, out);
     }
   }
 
   /** In a cluster: whether the spending of all partitions together blocks this account. If so, sets a timer to check again. */
-  #isBlockedClusterWide(accountName: string, now: Millis, out: Effects, wanted?: Spend): boolean {
+  #isBlockedClusterWide(accountName: string, now: Millis, out: Effects, wanted?: Spend, ignoresCeilings?: boolean): boolean {
     const limit = this.#limits.get(accountName) ?? null;
-    const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted) ?? null);
+    const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted, ignoresCeilings) ?? null);
     if (until === null) return false;
     // If the previous recheck is already due, forget it, so that the next line sets a new timer.
     if (this.#recheckAt <= now) {
@@ -395,10 +467,19 @@ export function canAfford(status: BudgetStatus, wanted: Spend): boolean {
   return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
 }
 
-/** Whether what is used and reserved is within the limit. */
-export function coversReservations(status: BudgetStatus): boolean {
-  const { tokens, nanoUsd } = remainingAmount(status);
-  return tokens >= 0 && nanoUsd >= 0;
+/** Whether what is used and reserved is within the limit. For a model call, something must be left without its own `ceiling`. */
+export function coversReservations(status: BudgetStatus, ceiling?: Spend): boolean {
+  const { tokens, nanoUsd } = addAmounts(remainingAmount(status), toAmount(ceiling ?? {}));
+  return Math.min(tokens, nanoUsd) >= (ceiling === undefined ? 0 : 1);
+}
+
+export function withoutCeilings(account: Account): Account {
+  const { reserved } = account;
+  return reserved?.ceilings === undefined ? account : { ...account, reserved: addAmounts(reserved, negate(reserved.ceilings)) };
+}
+
+function negate({ tokens, nanoUsd }: Amount): Amount {
+  return { tokens: -tokens, nanoUsd: -nanoUsd };
 }
 
 function remainingAmount({ limit, used, reserved }: BudgetStatus): Amount {

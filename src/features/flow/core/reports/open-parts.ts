@@ -2,6 +2,7 @@
 import type { Millis } from '../../../../core/kernel/index.ts';
 import type { Item, View } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
+import type { Accounting } from '../limits/accounting.ts';
 import type { MessageWait } from '../handlers/waits.ts';
 
 /** The state of one message at one agent that has not finished it. */
@@ -21,16 +22,17 @@ export interface OpenPart {
   readonly user?: string | undefined;
 }
 
-export function openParts(work: Lifecycle, id: string): OpenPart[] {
+export function openParts(work: Lifecycle, accounting: Accounting, id: string): OpenPart[] {
   return work.items.forMessage(id).map((item) => {
     const { agent, type, view, remote, delayed, running, wait, awaitsCallees, user } = item.record;
     const isWaiting = wait === 'suspended' || wait === 'approval';
+    const state = delayed !== undefined ? 'delayed' : running ? 'running' : isWaiting ? 'waiting' : 'queued';
     return {
       agent,
       type,
       isOffered: work.offers(agent, type),
-      state: delayed !== undefined ? 'delayed' : running ? 'running' : isWaiting ? 'waiting' : 'queued',
-      waitsFor: describeWaits(work, item),
+      state,
+      waitsFor: accounting.describeWaits(item, describeWaits(work, item), state === 'queued' && remote === undefined),
       view: view && { ...view },
       remote,
       user,

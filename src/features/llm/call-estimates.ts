@@ -1,0 +1,125 @@
+/**
+ * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if the call is interrupted. A
+ * prompt's length says little until the model has reported its usage once, so each agent remembers what its models report.
+ */
+import type { CallEstimate, Spend } from '../flow/core/limits/budgets.ts';
+import type { ModelUsage } from '../flow/definition/usage.ts';
+
+const CHARS_PER_TOKEN = 4;
+const BYTES_PER_TOKEN_MIN = 2;
+/** A common context window. It stands for input that cannot be measured. */
+const UNKNOWN_INPUT_TOKENS = 200_000;
+/** For a call without an output cap. */
+const OUTPUT_TOKENS_MAX = 16_384;
+/** The expected answer of a model that has given none yet. */
+const FIRST_OUTPUT_TOKENS = 4_096;
+/** The weight of the latest call in an average, and the share by which a peak decays with each call. */
+const AVERAGE_WEIGHT = 0.2;
+const PEAK_DECAY = 0.01;
+const MODELS_MAX = 1_000;
+/** The types of the parts and tools, in either SDK, whose tokens are not in the prompt's text. */
+const UNMEASURED_TYPE = /^(?:(?:input_)?(?:file|image|audio)(?:-\w+)?|provider|hosted_tool)$/;
+
+export interface EstimatedCall {
+  readonly model: string;
+  /** The messages and tools, or the values to embed. */
+  readonly prompt: unknown;
+  readonly maxOutputTokens?: number | undefined;
+}
+
+interface Trend {
+  readonly average: number;
+  readonly peak: number;
+}
+
+/** `extraInput` is the reported input beyond what the prompt's length suggests. */
+type History = Readonly<Record<'extraInput' | 'output', Trend>>;
+
+interface PromptSize {
+  readonly tokens: number;
+  readonly tokensMax: number;
+  readonly isMeasured: boolean;
+}
+
+const histories = new WeakMap<object, Map<string, History>>();
+
+export class CallEstimator {
+  readonly #histories: Map<string, History>;
+  readonly #call: EstimatedCall;
+  #size: PromptSize | undefined;
+
+  /** `runtime` is the `ctx.runtime` of the calling agent. */
+  constructor(runtime: object, call: EstimatedCall) {
+    this.#histories = histories.get(runtime) ?? new Map<string, History>();
+    histories.set(runtime, this.#histories);
+    this.#call = call;
+  }
+
+  /** `cost` prices a usage. `hasPrice` is false if its dollars are unknown. */
+  estimate(cost: (usage: ModelUsage) => Spend, hasPrice: boolean): CallEstimate {
+    const { model, maxOutputTokens: given } = this.#call;
+    const cap = given !== undefined && Number.isSafeInteger(given) && given >= 0 ? given : OUTPUT_TOKENS_MAX;
+    const { tokensMax, isMeasured } = this.#measure();
+    const history = this.#histories.get(this.#key);
+    const extraInput = Math.max(history?.extraInput.peak ?? 0, history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS);
+    const price = (input: number, output: number): Spend => {
+      const { tokens = 0, usd = 0 } = cost({ inputTokens: Math.round(input), outputTokens: Math.round(output) });
+      return { tokens, usd };
+    };
+    return {
+      ceiling: price(tokensMax + extraInput, Math.max(cap, history?.output.peak ?? 0)),
+      expected: price(this.usage(0).inputTokens, Math.min(cap, history?.output.average ?? FIRST_OUTPUT_TOKENS)),
+      details: { model: model.toWellFormed(), ...(hasPrice && { unpricedTokens: 0 }) },
+    };
+  }
+
+  /** The usage of a call that has reported none, and has written this many characters. */
+  usage(outputChars: number): { readonly inputTokens: number; readonly outputTokens: number } {
+    const extraInput = Math.round(this.#histories.get(this.#key)?.extraInput.average ?? 0);
+    return { inputTokens: this.#measure().tokens + extraInput, outputTokens: Math.ceil(outputChars / CHARS_PER_TOKEN) };
+  }
+
+  /** Notes the usage of the finished call. It does nothing unless the call was estimated, which spares a fleet without a budget. */
+  learn({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage): void {
+    if (this.#size === undefined) return;
+    const before = this.#histories.get(this.#key);
+    if (before === undefined && this.#histories.size >= MODELS_MAX) this.#histories.clear();
+    this.#histories.set(this.#key, {
+      extraInput: addToTrend(before?.extraInput, Math.max(0, inputTokens - this.#size.tokens)),
+      output: addToTrend(before?.output, Math.max(outputTokens, totalTokens - inputTokens)),
+    });
+  }
+
+  /** Calls with files say nothing about those without. */
+  get #key(): string {
+    return `${this.#measure().isMeasured} ${this.#call.model}`;
+  }
+
+  #measure(): PromptSize {
+    return (this.#size ??= measurePrompt(this.#call.prompt));
+  }
+}
+
+function measurePrompt(prompt: unknown): PromptSize {
+  let isMeasured = true;
+  const withoutFiles = (_key: string, value: unknown): unknown => {
+    if (typeof value === 'bigint') return String(value);
+    const type = (value as { readonly type?: unknown } | null | undefined)?.type;
+    if (typeof type !== 'string' || !UNMEASURED_TYPE.test(type)) return value;
+    isMeasured = false;
+    return undefined;
+  };
+  let text = '';
+  try {
+    text = JSON.stringify(prompt, withoutFiles) ?? '';
+  } catch {
+    isMeasured = false; // a circular prompt must not fail the call here
+  }
+  const tokensMax = Math.ceil(Buffer.byteLength(text) / BYTES_PER_TOKEN_MIN);
+  return { tokens: Math.ceil(text.length / CHARS_PER_TOKEN), tokensMax, isMeasured };
+}
+
+function addToTrend(trend: Trend | undefined, tokens: number): Trend {
+  const { average = tokens, peak = 0 } = trend ?? {};
+  return { average: average + (tokens - average) * AVERAGE_WEIGHT, peak: Math.max(tokens, peak * (1 - PEAK_DECAY)) };
+}
