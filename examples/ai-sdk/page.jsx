@@ -7,7 +7,7 @@ import {
   lastAssistantMessageIsCompleteWithApprovalResponses,
   lastAssistantMessageIsCompleteWithToolCalls,
 } from 'ai';
-import { useEffect } from 'react';
+import { useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 
 // The agent has the history, so only the last message is sent.
@@ -18,11 +18,13 @@ const transport = new DefaultChatTransport({
 });
 
 function Chat({ id, history }) {
+  const [waiting, setWaiting] = useState(null);
   const { messages, status, error, sendMessage, resumeStream, addToolApprovalResponse } = useChat({
     id,
     transport,
     messages: history,
     resume: true,
+    onData: ({ type, data }) => type === 'data-waiting' && setWaiting(data),
     sendAutomaticallyWhen: (chat) =>
       lastAssistantMessageIsCompleteWithApprovalResponses(chat) || lastAssistantMessageIsCompleteWithToolCalls(chat),
   });
@@ -56,7 +58,7 @@ function Chat({ id, history }) {
           ))}
         </article>
       ))}
-      <p role="status">{error?.message}</p>
+      <p role="status">{error?.message ?? (waiting && `The answer waits for a ${waiting.reason}.`)}</p>
       <form onSubmit={send}>
         <input name="text" aria-label="Message" required />
         <input name="files" aria-label="Files" type="file" multiple />

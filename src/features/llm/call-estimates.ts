@@ -2,8 +2,8 @@
  * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if the call is interrupted. A
  * prompt's length says little until the model has reported its usage once, so each agent remembers what its models report.
  */
-import type { CallEstimate, Spend } from '../flow/core/limits/budgets.ts';
-import type { ModelUsage } from '../flow/definition/usage.ts';
+import type { CallEstimate } from '../flow/core/limits/budgets.ts';
+import { modelSpend, type ModelUsage, spendDetails } from '../flow/definition/usage.ts';
 
 const CHARS_PER_TOKEN = 4;
 const BYTES_PER_TOKEN_MIN = 2;
@@ -11,6 +11,8 @@ const BYTES_PER_TOKEN_MIN = 2;
 const UNKNOWN_INPUT_TOKENS = 200_000;
 /** For a call without an output cap. */
 const OUTPUT_TOKENS_MAX = 16_384;
+/** A higher cap stands for none, and would make sums of reservations inexact. */
+const OUTPUT_CAP_MAX = 1_000_000;
 /** The expected answer of a model that has given none yet. */
 const FIRST_OUTPUT_TOKENS = 4_096;
 /** The weight of the latest call in an average, and the share by which a peak decays with each call. */
@@ -20,12 +22,14 @@ const MODELS_MAX = 1_000;
 /** The types of the parts and tools, in either SDK, whose tokens are not in the prompt's text. */
 const UNMEASURED_TYPE = /^(?:(?:input_)?(?:file|image|audio)(?:-\w+)?|provider|hosted_tool)$/;
 
-export interface EstimatedCall {
+export type EstimatedCall = Parameters<typeof modelSpend>[1] & {
   readonly model: string;
+  readonly imageCount?: number;
+  readonly pricePerImage?: number | undefined;
   /** The messages and tools, or the values to embed. */
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
-}
+};
 
 interface Trend {
   readonly average: number;
@@ -55,21 +59,21 @@ export class CallEstimator {
     this.#call = call;
   }
 
-  /** `cost` prices a usage. `hasPrice` is false if its dollars are unknown. */
-  estimate(cost: (usage: ModelUsage) => Spend, hasPrice: boolean): CallEstimate {
-    const { model, maxOutputTokens: given } = this.#call;
-    const cap = given !== undefined && Number.isSafeInteger(given) && given >= 0 ? given : OUTPUT_TOKENS_MAX;
+  estimate(): CallEstimate {
+    const { maxOutputTokens: given, imageCount = 0, pricePerImage = 0 } = this.#call;
+    const cap = given !== undefined && given >= 0 ? Math.min(given, OUTPUT_CAP_MAX) : OUTPUT_TOKENS_MAX;
     const { tokensMax, isMeasured } = this.#measure();
     const history = this.#histories.get(this.#key);
     const extraInput = Math.max(history?.extraInput.peak ?? 0, history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS);
-    const price = (input: number, output: number): Spend => {
-      const { tokens = 0, usd = 0 } = cost({ inputTokens: Math.round(input), outputTokens: Math.round(output) });
-      return { tokens, usd };
-    };
+    const price = (input: number, output: number): ReturnType<typeof modelSpend> =>
+      modelSpend({ inputTokens: Math.round(input), outputTokens: Math.round(output) }, this.#call, true);
+    const ceiling = price(tokensMax + extraInput, Math.max(cap, history?.output.peak ?? 0));
+    const expected = price(this.usage(0).inputTokens, Math.min(cap, history?.output.average ?? FIRST_OUTPUT_TOKENS));
+    const imagesUsd = imageCount * pricePerImage;
     return {
-      ceiling: price(tokensMax + extraInput, Math.max(cap, history?.output.peak ?? 0)),
-      expected: price(this.usage(0).inputTokens, Math.min(cap, history?.output.average ?? FIRST_OUTPUT_TOKENS)),
-      details: { model: model.toWellFormed(), ...(hasPrice && { unpricedTokens: 0 }) },
+      ceiling: { tokens: ceiling.tokens, usd: ceiling.usd + imagesUsd },
+      expected: { tokens: expected.tokens, usd: expected.usd + imagesUsd },
+      details: spendDetails(null, expected, expected),
     };
   }
 

@@ -10,9 +10,11 @@ import type { ApprovalRequest } from '../flow/approvals/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
-import { failRunningStep, noteStepInput, runningStep } from '../flow/operations/step-runner.ts';
+import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../flow/operations/step-runner.ts';
 import { A_PRICE, asObserved, asSeparate, modelSpend, type ModelUsage, type TokenPrice } from '../flow/definition/usage.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
+import type { CallEstimate } from '../flow/core/limits/budgets.ts';
+import { CallEstimator } from './call-estimates.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
@@ -27,7 +29,6 @@ export { currentStep, type ToolCall } from './tool-step.ts';
 
 adapters.isLoaded = true;
 
-const CHARS_PER_TOKEN = 4;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
 const FREE: TokenPrice = { inputPerMillion: 0, outputPerMillion: 0 };
 
@@ -88,8 +89,10 @@ export interface ModelCall<T> {
   readonly model: string;
   readonly provider?: string;
   readonly baseUrl?: string | null | undefined;
-  /** Used only to estimate the tokens if the provider reports no usage. */
+  /** This and the next two fields are used only to estimate the cost. */
   readonly prompt: unknown;
+  readonly maxOutputTokens?: number | undefined;
+  readonly imageCount?: number;
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
@@ -176,7 +179,12 @@ export class DurableCalls {
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
     const price = this.#findPrice(call);
     const step = call.step ?? enclosingTool(this.#ctx)?.step;
-    if (step !== undefined) return await this.#callModel(call, price, step.signal, false);
+    const estimator = new CallEstimator(this.#ctx.runtime, { ...call, price });
+    const estimate = (): CallEstimate => estimator.estimate();
+    if (step !== undefined) {
+      const settle = await reserveInStep(estimate, call.signal);
+      return await this.#callModel(call, price, estimator, step.signal, false).finally(settle);
+    }
     const record =
       call.kind === undefined ? this.#prompts.next(call.model, call.messages, this.turn?.describePrompt()) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
@@ -184,14 +192,14 @@ export class DurableCalls {
       const { model, messages } = record?.(this.#options.recordPrompts !== false) ?? {};
       if (model) noteStepInput(messages && (() => messages), model);
       try {
-        return await this.#callModel(call, price, signal, call.kind === undefined);
+        return await this.#callModel(call, price, estimator, signal, call.kind === undefined);
       } catch (error) {
         const wasAborted = call.signal?.aborted === true;
         throw failedCall(error, !wasAborted && isModelRetryable(error), { wasAborted });
       }
     };
     try {
-      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate });
     } catch (error) {
       const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
       if (wasAborted === true) call.onAborted?.();
@@ -205,7 +213,13 @@ export class DurableCalls {
   }
 
   /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */
-  async #callModel<T>(call: ModelCall<T>, price: TokenPrice | undefined, stepSignal: AbortSignal, isShown: boolean): Promise<T> {
+  async #callModel<T>(
+    call: ModelCall<T>,
+    price: TokenPrice | undefined,
+    estimator: CallEstimator,
+    stepSignal: AbortSignal,
+    isShown: boolean,
+  ): Promise<T> {
     let chars = 0;
     let hasBegun = false;
     let reported: ModelUsage = {};
@@ -234,24 +248,32 @@ export class DurableCalls {
       const isReported = hasTokens(usage) || call.kind === 'image';
       if (!isReported)
         warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
-      spend(
-        isReported ? usage : estimateUsage(call.prompt, call.kind === undefined ? answerChars(output) : 0),
-        images,
-        !isReported,
-      );
+      const counted = isReported ? usage : estimator.usage(call.kind === undefined ? answerChars(output) : 0);
+      spend(counted, images, !isReported);
+      estimator.learn(counted);
       return output;
     } catch (error) {
       // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
       if (hasTokens(reported)) spend(reported);
-      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars), 0, true);
+      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error))
+        spend(estimator.usage(chars), call.imageCount, true);
       throw error;
     }
   }
 
-  /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
-  meter(model: string): (usage: ModelUsage) => void {
+  /**
+   * Reserves for a call until the running step ends, and returns a function that counts its usage. Throws if a budget in dollars
+   * needs a price that the model lacks.
+   */
+  async meter(model: string, prompt: unknown): Promise<(usage: ModelUsage) => void> {
     const price = this.#findPrice({ model });
-    return (usage) => this.#ctx.spend(asSeparate(modelSpend(usage, { model, price })));
+    const estimator = new CallEstimator(this.#ctx.runtime, { model, price, prompt });
+    const settle = await reserveInStep(() => estimator.estimate());
+    return (usage) => {
+      this.#ctx.spend(asSeparate(modelSpend(usage, { model, price })));
+      estimator.learn(usage);
+      settle();
+    };
   }
 
   /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
@@ -390,12 +412,6 @@ function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: Model
 /** The length of a stored response, without the parts that only describe how it was sent. */
 function answerChars(output: unknown): number {
   return JSON.stringify((output as { readonly content?: unknown } | null)?.content ?? output).length;
-}
-
-function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
-  const tokens = (chars: number): number => Math.ceil(chars / CHARS_PER_TOKEN);
-  const withoutFiles = (key: string, value: unknown): unknown => (key === 'data' || key === 'image' ? undefined : value);
-  return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };
 }
 
 export function warnOnce(message: string): void {

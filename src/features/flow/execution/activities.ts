@@ -90,7 +90,17 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
 
 type SharedServices = Omit<
   FlowServices,
-  'plan' | 'blobs' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep' | 'describeReservation'
+  | 'plan'
+  | 'blobs'
+  | 'link'
+  | 'writers'
+  | 'runtime'
+  | 'isCancelled'
+  | 'trace'
+  | 'unstored'
+  | 'suspended'
+  | 'keep'
+  | 'describeReservation'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -281,7 +291,8 @@ export class FlowActivities {
         unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
-        describeReservation: (id) => this.#port.ask(FLOW_ACTOR, { ask: 'call-reservation', key, id }) as Promise<ReservationState>,
+        describeReservation: (id) =>
+          this.#port.ask(FLOW_ACTOR, { ask: 'call-reservation', key, id }) as Promise<ReservationState>,
         ...services,
       };
       const start = (): Promise<RunOutcome> =>

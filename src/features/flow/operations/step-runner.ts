@@ -123,7 +123,10 @@ export function runningStep(): { readonly step: Step; readonly at: number } | un
 export async function reserveInStep(estimate: () => CallEstimate, signal?: AbortSignal): Promise<SettleCall> {
   const scope = stepScopes.getStore();
   if (scope?.budget === undefined) return () => {};
-  return await scope.budget.reserveCall(estimate, AbortSignal.any([scope.step.signal, ...(signal === undefined ? [] : [signal])]));
+  return await scope.budget.reserveCall(
+    estimate,
+    AbortSignal.any([scope.step.signal, ...(signal === undefined ? [] : [signal])]),
+  );
 }
 
 const refusingSteps = new WeakSet<Step>();
@@ -408,8 +411,14 @@ export class StepRunner {
     const trace = environment.flow?.trace ?? null;
     const runReserved: StepFunction =
       isOptional === true && budget !== undefined && estimate !== undefined
-        ? () => budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
- try { return await run(step); } finally { settle(); } })
+        ? () =>
+            budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
+              try {
+                return await run(step);
+              } finally {
+                settle();
+              }
+            })
         : run;
     const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, budget, draws: 0 }, runReserved, step);
     const call = (): Promise<unknown> =>

@@ -51,6 +51,7 @@ export function durableModel(
       provider: model.provider,
       baseUrl: modelSource(model).baseUrl,
       prompt: [params.prompt, params.tools],
+      maxOutputTokens: params.maxOutputTokens,
       messages: params.prompt,
       signal: params.abortSignal,
       onAborted,

@@ -22,6 +22,7 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
           provider: model.provider,
           baseUrl: modelSource(model).baseUrl,
           prompt: params.values,
+          maxOutputTokens: 0,
           messages: [],
           signal: params.abortSignal,
           async run({ signal }) {
@@ -51,6 +52,7 @@ export function durableImageModel(calls: DurableCalls, model: ImageModel, priceP
           model: inner.modelId,
           provider: inner.provider,
           prompt: params.prompt ?? '',
+          imageCount: params.n,
           messages: [],
           signal: params.abortSignal,
           async run({ signal }) {

@@ -7,6 +7,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { awaitedSignals, type Conversation } from './conversation.ts';
 import { forInstalledPage } from './page-protocol.ts';
 import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
+import { WaitNotices } from './wait-notices.ts';
 
 const KEEP_ALIVE_MS = 15_000;
 const READ_AHEAD_CHARS = 16_384;
@@ -43,18 +44,25 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
   const batches = (isEnded ? endedTurn : liveTurn)(conversation, reading, closed.signal);
   const read = eventReader(forInstalledPage(batches));
   let keepAlive: NodeJS.Timeout;
+  let notices: WaitNotices;
   const close = (): void => {
     clearInterval(keepAlive);
+    notices.close();
     closed.abort();
   };
   const body = new ReadableStream<Uint8Array>({
     start(controller) {
       const ping = (): unknown => controller.desiredSize! > 0 && controller.enqueue(encoder.encode(':\n\n'));
       keepAlive = setInterval(ping, KEEP_ALIVE_MS).unref();
+      notices = new WaitNotices(
+        () => conversation.fleet.describe(reading.turnId),
+        (event) => controller.enqueue(encoder.encode(event)),
+      );
     },
     async pull(controller) {
       try {
         const { text, isLast } = await read();
+        notices.noteProgress();
         controller.enqueue(encoder.encode(text));
         if (!isLast) return;
         controller.close();

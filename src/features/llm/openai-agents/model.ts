@@ -139,6 +139,7 @@ function callModel<T extends Response>(
     model: name,
     baseUrl: modelSource(model).baseUrl,
     prompt: [request.systemInstructions, request.input, request.tools],
+    maxOutputTokens: request.modelSettings.maxTokens,
     messages: [
       { role: 'system', content: request.systemInstructions ?? '' },
       ...((request.conversationId ?? request.previousResponseId) === undefined ? [] : [PROVIDER_HISTORY]),

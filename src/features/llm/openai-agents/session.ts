@@ -84,7 +84,7 @@ export function durableSession({ ctx, calls }: RunScope, session: Session, runCo
       write('addItems', async () => compacting.addItemsWithCompactionOwnership(items, given && (await ownership()), ...rest)),
     async runCompaction(args, context, given, exchange) {
       const compact = async (): Promise<{ usage: object; items: AgentInputItem[] } | null> => {
-        const spend = calls.meter(String(Reflect.get(session, 'model') ?? 'compaction'));
+        const spend = await calls.meter(String(Reflect.get(session, 'model') ?? 'compaction'), tokenItems);
         const result = await compacting.runCompaction(args, context, given && (await ownership()), exchange);
         if (result == null) return null;
         spend(toModelUsage(result.usage));

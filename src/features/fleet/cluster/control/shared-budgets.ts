@@ -60,8 +60,7 @@ export class NodeBudgets {
         resolve(fits);
       };
       const reader = (): void => {
-        if (this.#readAt >= since)
-          end(coversReservations(this.#total(budgetName, limit, Date.now()), ceiling));
+        if (this.#readAt >= since) end(coversReservations(this.#total(budgetName, limit, Date.now()), ceiling));
       };
       const timeout = setTimeout(end, CONFIRM_MS_MAX, false);
       this.#readingListeners.add(reader);

@@ -44,7 +44,8 @@ export class Accounting {
     const { at, reserve, ceiling, pending } = report;
     if (this.#refuseOverCost(item, report, out)) return;
     if (work.keyLimits.admit(item, at, reserve) && this.#tryHold(item, report, now, out)) {
-      if (pending !== undefined) this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
+      if (pending !== undefined)
+        this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
       return;
     }
 
@@ -101,7 +102,8 @@ export class Accounting {
   /** Charges what a run reports, less an estimate that was charged for the same attempt. */
   report({ key, spend: reported, details, attemptId }: Extract<Report, { do: 'spend' }>, now: Millis, out: Effects): void {
     const spend = attemptId === undefined ? reported : this.reservations.report(key, attemptId, reported, out);
-    const rest = spend === reported ? details : { ...details, unpricedTokens: Math.min(details?.unpricedTokens ?? 0, spend.tokens ?? 0) };
+    const rest =
+      spend === reported ? details : { ...details, unpricedTokens: Math.min(details?.unpricedTokens ?? 0, spend.tokens ?? 0) };
     this.spend(key, { spend, details: rest }, now, out);
   }
 
@@ -206,5 +208,4 @@ export class Accounting {
     this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
     return true;
   }
-
 }

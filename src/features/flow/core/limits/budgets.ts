@@ -283,13 +283,7 @@ export class Budgets {
   }
 
   /** Reserves an amount without checking whether it fits. */
-  hold(
-    itemKey: string,
-    at: number,
-    amount: Spend,
-    out: Effects,
-    shortage: Omit<Reservation, 'usd'> = NO_SHORTAGE,
-  ): void {
+  hold(itemKey: string, at: number, amount: Spend, out: Effects, shortage: Omit<Reservation, 'usd'> = NO_SHORTAGE): void {
     this.#hold(itemKey, at, { ...toAmount(amount), ...shortage }, out);
   }
 
@@ -307,7 +301,8 @@ export class Budgets {
    */
   fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
     let left = Math.round(leftUsd * NANO);
-    for (const [slot, { nanoUsd, isCeiling }] of this.#reservations.get(itemKey) ?? []) if (slot !== at && isCeiling !== true) left -= nanoUsd;
+    for (const [slot, { nanoUsd, isCeiling }] of this.#reservations.get(itemKey) ?? [])
+      if (slot !== at && isCeiling !== true) left -= nanoUsd;
     return left >= Math.max(1, Math.round(wantedUsd * NANO));
   }
 
@@ -419,7 +414,11 @@ export class Budgets {
       if (account?.limit == null) continue;
       const { reserved } = account;
       const ceilings = change.isCeiling && { ceilings: addAmounts(reserved?.ceilings ?? ZERO, change) };
-      this.#put(accountName, { ...account, reserved: { ...reserved, ...addAmounts(reserved ?? ZERO, change), ...ceilings } }, out);
+      this.#put(
+        accountName,
+        { ...account, reserved: { ...reserved, ...addAmounts(reserved ?? ZERO, change), ...ceilings } },
+        out,
+      );
     }
   }
 
