@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { isAbsolute, join, resolve } from 'node:path';
 import { json as readJson } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
 import { TokenEndpoint } from './token-endpoint.ts';
 
 export type Step =
@@ -42,8 +43,9 @@ export function inOrder(...steps: readonly Step[]): Script {
   return ({ results }) => steps[results.length] ?? { say: 'Finished.' };
 }
 
-/** What every answer reports as used. */
-export const TOKENS = { input: 1000, output: 100 };
+/** What an answer reports as used by default. `cached` is a part of `input`. */
+export const TOKENS = { input: 1000, cached: 0, output: 100 };
+type Tokens = typeof TOKENS;
 const PROMPT_MARK = /Work in the current directory|reproduction of the task below/;
 /** Valid as a title, and as the decision of Gemini's model router. */
 const SIDE_ANSWER = '{"complexity_reasoning":"simple","complexity_score":1,"reasoning":"simple","model_choice":"flash"}';
@@ -54,9 +56,13 @@ export class ScriptedModel {
   readonly requests: ModelRequest[] = [];
   /** Tokens of all answers, side requests included. */
   tokensServed = 0;
+  tokens: Tokens = TOKENS;
+  /** The time that an answer takes. A request that is abandoned meanwhile is not served. */
+  latencyMs = 0;
+  /** The model of each answer that was served, side requests included. */
+  readonly served: string[] = [];
   readonly server: Server;
   readonly logins: TokenEndpoint = new TokenEndpoint();
-  #answers = 0;
 
   constructor() {
     this.server = createServer((request, response) => {
@@ -66,7 +72,10 @@ export class ScriptedModel {
       if (/count_?tokens/i.test(url)) return sendJson(response, 200, { input_tokens: TOKENS.input, totalTokens: TOKENS.input });
       if (api === null || request.method !== 'POST') return sendJson(response, 404, {});
       readJson(request)
-        .then((body) => this.#answer(parseRequest(api, url, body), url, response))
+        .then(async (body) => {
+          if (this.latencyMs > 0) await setTimeout(this.latencyMs);
+          if (!response.destroyed) this.#answer(parseRequest(api, url, body), url, response);
+        })
         .catch((error: unknown) => sendJson(response, 400, { error: { message: `scripted model: ${String(error)}` } }));
     });
   }
@@ -79,14 +88,16 @@ export class ScriptedModel {
     if ('hang' in step) return;
     if ('limitedUntil' in step) return refuseForUsageLimit(request.api, step.limitedUntil, response);
     if ('refuse' in step) return refuse(request.api, step.refuse, response);
-    this.tokensServed += TOKENS.input + TOKENS.output;
-    const id = `scripted${(this.#answers += 1)}`;
+    const { tokens } = this;
+    this.tokensServed += tokens.input + tokens.output;
+    this.served.push(request.model);
+    const id = `scripted${this.served.length}`;
     // aider has no tools: it takes files from the answer.
     const listing = isAider && 'write' in step ? { say: `${step.write}\n\`\`\`\n${step.content}\`\`\`\n` } : null;
     const reply = 'say' in step ? step : (listing ?? ('memory' in step ? memoryCall(step, request) : toolCall(step, request)));
-    if (request.api === 'anthropic') answerAnthropic(request, reply, id, response);
-    else if (request.api === 'openai') answerOpenAi(reply, id, response);
-    else answerGemini(reply, url.includes('stream'), response);
+    if (request.api === 'anthropic') answerAnthropic(request, reply, id, tokens, response);
+    else if (request.api === 'openai') answerOpenAi(reply, id, tokens, response);
+    else answerGemini(reply, url.includes('stream'), tokens, response);
   }
 }
 
@@ -175,8 +186,8 @@ function sendEvents(response: ServerResponse, events: readonly { readonly type: 
   response.end(events.map((event) => `event: ${event.type}\ndata: ${JSON.stringify(event)}\n\n`).join(''));
 }
 
-function answerAnthropic(request: ModelRequest, reply: Reply, id: string, response: ServerResponse): void {
-  const usage = { input_tokens: TOKENS.input, output_tokens: TOKENS.output };
+function answerAnthropic(request: ModelRequest, reply: Reply, id: string, tokens: Tokens, response: ServerResponse): void {
+  const usage = { input_tokens: tokens.input - tokens.cached, cache_read_input_tokens: tokens.cached, output_tokens: tokens.output };
   const message = { id: `msg_${id}`, type: 'message', role: 'assistant', model: request.model };
   const stop_reason = 'say' in reply ? 'end_turn' : 'tool_use';
   const block =
@@ -193,12 +204,12 @@ function answerAnthropic(request: ModelRequest, reply: Reply, id: string, respon
     { type: 'content_block_start', index: 0, content_block: { ...block, ...empty } },
     { type: 'content_block_delta', index: 0, delta },
     { type: 'content_block_stop', index: 0 },
-    { type: 'message_delta', delta: { stop_reason }, usage: { output_tokens: TOKENS.output } },
+    { type: 'message_delta', delta: { stop_reason }, usage: { output_tokens: tokens.output } },
     { type: 'message_stop' },
   ]);
 }
 
-function answerOpenAi(reply: Reply, id: string, response: ServerResponse): void {
+function answerOpenAi(reply: Reply, id: string, tokens: Tokens, response: ServerResponse): void {
   const item =
     'say' in reply
       ? { type: 'message', id: `msg_${id}`, role: 'assistant', content: [{ type: 'output_text', text: reply.say }] }
@@ -209,7 +220,7 @@ function answerOpenAi(reply: Reply, id: string, response: ServerResponse): void 
           namespace: reply.namespace,
           arguments: JSON.stringify(reply.input),
         };
-  const usage = { input_tokens: TOKENS.input, output_tokens: TOKENS.output, total_tokens: TOKENS.input + TOKENS.output };
+  const usage = { input_tokens: tokens.input, input_tokens_details: { cached_tokens: tokens.cached }, output_tokens: tokens.output, total_tokens: tokens.input + tokens.output };
   sendEvents(response, [
     { type: 'response.created', response: { id } },
     { type: 'response.output_item.done', item },
@@ -217,14 +228,15 @@ function answerOpenAi(reply: Reply, id: string, response: ServerResponse): void 
   ]);
 }
 
-function answerGemini(reply: Reply, isStream: boolean, response: ServerResponse): void {
+function answerGemini(reply: Reply, isStream: boolean, tokens: Tokens, response: ServerResponse): void {
   const part = 'say' in reply ? { text: reply.say } : { functionCall: { name: reply.tool, args: reply.input } };
   const answer = {
     candidates: [{ content: { role: 'model', parts: [part] }, finishReason: 'STOP' }],
     usageMetadata: {
-      promptTokenCount: TOKENS.input,
-      candidatesTokenCount: TOKENS.output,
-      totalTokenCount: TOKENS.input + TOKENS.output,
+      promptTokenCount: tokens.input,
+      cachedContentTokenCount: tokens.cached,
+      candidatesTokenCount: tokens.output,
+      totalTokenCount: tokens.input + tokens.output,
     },
   };
   if (!isStream) return sendJson(response, 200, answer);
