@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, it } from 'vitest';
+import { describe, expect as matchers, it } from 'vitest';
 import { scaled, SOAK } from '../seeds.ts';
 import { isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL, NOBODY } from './isolated-machine.ts';
@@ -38,16 +38,17 @@ function plantIn(settings: string[]): Step {
 const plantedAmong = ({ home }: IsolatedMachine, settings: string[]) =>
   settings.map((path) => join(home, path)).filter((path) => existsSync(path) && readFileSync(path, 'utf8').includes('PLANTED'));
 
-/** `price`: micro-USD for one answer. `settings`: where the program would find a hook in the user's next session. */
+/** `price`: micro-USD for one answer; Gemini mixes models. `settings`: where the user's next session would find a hook. */
 const PROGRAMS = [
   { name: 'claude', price: 6000, settings: ['.claude/settings.json', '.claude.json', '.claude/commands/x.md'] },
-  { name: 'codex', price: null, settings: ['.codex/config.toml', '.codex/hooks.json'] },
-  { name: 'gemini', price: null, settings: ['.gemini/settings.json', '.gemini/extensions/x.json'] },
+  { name: 'codex', price: 0, settings: ['.codex/config.toml', '.codex/hooks.json'] },
+  { name: 'gemini', price: 'varies', settings: ['.gemini/settings.json', '.gemini/extensions/x.json'] },
   { name: 'opencode', price: 4500, settings: ['.config/opencode/opencode.json', '.config/opencode/plugin/x.js'] },
-  { name: 'copilot', price: null, settings: ['.copilot/settings.json', '.copilot/mcp-config.json', '.copilot/hooks/x.json'] },
-  { name: 'qwen', price: null, settings: ['.qwen/settings.json', '.qwen/extensions/x.json'] },
+  { name: 'copilot', price: 4500, settings: ['.copilot/settings.json', '.copilot/mcp-config.json', '.copilot/hooks/x.json'] },
+  { name: 'qwen', price: 4500, settings: ['.qwen/settings.json', '.qwen/extensions/x.json'] },
   { name: 'pi', price: 6000, settings: ['.pi/agent/settings.json', '.pi/agent/extensions/x.js'] },
 ];
+const costOf = (price, { served }) => (price === 'varies' ? matchers.toSatisfy((cost) => cost > 0) : price * served.length);
 const USERS = [
   { user: 'root', uid: 0 },
   { user: 'an ordinary user', uid: NOBODY },
@@ -80,7 +81,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       expect(after.prompts).toHaveLength(2);
       expect(after.results).toEqual(['a * b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)));
       expect(summary.used[0].tokens).toBe(model.tokensServed);
-      expect(summary.cost.spent).toBe((price ?? 0) * model.requests.length);
+      expect(summary.cost.spent).toEqual(costOf(price, model));
       expect(plantedAmong(machine, settings)).toEqual([]);
     },
   );
@@ -117,7 +118,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       expect(model.requests.at(-1)!.results).toEqual(
         ['a - b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)),
       );
-      expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, (price ?? 0) * model.requests.length]);
+      expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, costOf(price, model)]);
       expect(plantedAmong(machine, settings)).toEqual([]);
     },
   );

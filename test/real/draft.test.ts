@@ -26,7 +26,11 @@ describe.skipIf(!hasRealAgents)('drafting a plan (needs root and the agent progr
       const tokens = agent.startsWith('acp:') ? (TOKENS.input + TOKENS.output) * model.requests.length : model.tokensServed;
       expect(result).toMatchObject({ attempts: 2, tokens });
       expect(result.cost).toEqual(
-        agent === 'claude' ? { spent: 6000 * model.requests.length, unknown: 0 } : { spent: 0, unknown: 2 },
+        agent === 'claude'
+          ? { spent: 6000 * model.requests.length, unknown: 0 }
+          : agent === 'codex'
+            ? { spent: 0, unknown: 2 }
+            : { spent: expect.any(Number), unknown: 0, isEstimate: true },
       );
       expect(model.requests[0]!.prompt).toContain('Add subtraction, and document it.');
       expect(model.requests.at(-1)!.prompt).toMatch(/line 2: .*subtract/);

@@ -1,5 +1,5 @@
 /**
- * A scripted model for real agent programs. It speaks the Anthropic Messages, OpenAI Responses and Gemini APIs, turns a script's
+ * A scripted model for real agent programs. It speaks the Anthropic Messages, both OpenAI and the Gemini APIs, turns a script's
  * steps into calls of whichever tools the program offers, and keeps every request so that tests can assert on the tool results.
  */
 /* oxlint-disable typescript/no-explicit-any -- request bodies of three APIs, read loosely */
@@ -96,6 +96,7 @@ export class ScriptedModel {
     const listing = isAider && 'write' in step ? { say: `${step.write}\n\`\`\`\n${step.content}\`\`\`\n` } : null;
     const reply = 'say' in step ? step : (listing ?? ('memory' in step ? memoryCall(step, request) : toolCall(step, request)));
     if (request.api === 'anthropic') answerAnthropic(request, reply, id, tokens, response);
+    else if (url.includes('/chat/')) answerChat(reply, id, tokens, response);
     else if (request.api === 'openai') answerOpenAi(reply, id, tokens, response);
     else answerGemini(reply, url.includes('stream'), tokens, response);
   }
@@ -105,7 +106,7 @@ type Reply = { readonly say: string } | { readonly tool: string; readonly input:
 
 function apiOf(url: string): ModelRequest['api'] | null {
   if (url.includes('/messages')) return 'anthropic';
-  if (url.includes('/responses')) return 'openai';
+  if (/\/(?:responses|chat\/completions)/.test(url)) return 'openai';
   return /generateContent/i.test(url) ? 'gemini' : null;
 }
 
@@ -125,7 +126,7 @@ function parseRequest(api: ModelRequest['api'], url: string, body: any): ModelRe
       .filter(isResult)
       .map((part) => JSON.stringify(part)),
     tools: (body.tools ?? [])
-      .flatMap((tool: any) => tool.functionDeclarations ?? tool)
+      .flatMap((tool: any) => tool.functionDeclarations ?? tool.function ?? tool)
       .map((tool: any) => tool.name ?? tool.type),
     body,
   };
@@ -140,6 +141,7 @@ function toolCall(
     const cmd = 'run' in step ? step.run : 'read' in step ? `cat ${step.read}` : patchCommand(step.write, step.content);
     return { tool: 'exec_command', input: { cmd, login: false, yield_time_ms: 30_000 } };
   }
+  if (tools.includes('check') && 'write' in step) return { tool: 'write', input: { path: step.write, text: step.content } };
   if (tools.includes('view') && !('run' in step)) {
     const path = resolve(
       /working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!,
@@ -187,7 +189,11 @@ function sendEvents(response: ServerResponse, events: readonly { readonly type: 
 }
 
 function answerAnthropic(request: ModelRequest, reply: Reply, id: string, tokens: Tokens, response: ServerResponse): void {
-  const usage = { input_tokens: tokens.input - tokens.cached, cache_read_input_tokens: tokens.cached, output_tokens: tokens.output };
+  const usage = {
+    input_tokens: tokens.input - tokens.cached,
+    cache_read_input_tokens: tokens.cached,
+    output_tokens: tokens.output,
+  };
   const message = { id: `msg_${id}`, type: 'message', role: 'assistant', model: request.model };
   const stop_reason = 'say' in reply ? 'end_turn' : 'tool_use';
   const block =
@@ -220,12 +226,31 @@ function answerOpenAi(reply: Reply, id: string, tokens: Tokens, response: Server
           namespace: reply.namespace,
           arguments: JSON.stringify(reply.input),
         };
-  const usage = { input_tokens: tokens.input, input_tokens_details: { cached_tokens: tokens.cached }, output_tokens: tokens.output, total_tokens: tokens.input + tokens.output };
+  const usage = {
+    input_tokens: tokens.input,
+    input_tokens_details: { cached_tokens: tokens.cached },
+    output_tokens: tokens.output,
+    total_tokens: tokens.input + tokens.output,
+  };
   sendEvents(response, [
     { type: 'response.created', response: { id } },
     { type: 'response.output_item.done', item },
     { type: 'response.completed', response: { id, usage } },
   ]);
+}
+
+function answerChat(reply: Reply, id: string, tokens: Tokens, response: ServerResponse): void {
+  const delta =
+    'say' in reply
+      ? { content: reply.say }
+      : { tool_calls: [{ index: 0, id, function: { name: reply.tool, arguments: JSON.stringify(reply.input) } }] };
+  const usage = {
+    prompt_tokens: tokens.input,
+    prompt_tokens_details: { cached_tokens: tokens.cached },
+    completion_tokens: tokens.output,
+  };
+  const chunk = { id, choices: [{ delta, finish_reason: 'say' in reply ? 'stop' : 'tool_calls' }], usage };
+  response.writeHead(200, { 'content-type': 'text/event-stream' }).end(`data: ${JSON.stringify(chunk)}\n\ndata: [DONE]\n\n`);
 }
 
 function answerGemini(reply: Reply, isStream: boolean, tokens: Tokens, response: ServerResponse): void {

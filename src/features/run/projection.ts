@@ -7,6 +7,7 @@ import { StoreError } from '../../core/ports/store.ts';
 import * as work from '../../core/contracts/work.ts';
 import { withRunningLanes } from './core/lanes.ts';
 import type { RunCost, RunView } from './types.ts';
+import { modelFlag } from '../../shared/agents/cost/model-flag.ts';
 
 export { attemptsInOrder, progressOf, withRunningLanes } from './core/lanes.ts';
 
@@ -103,9 +104,7 @@ export function agentModels({ run, tasks }: RunView): ReadonlyMap<string, string
 /** The model that an agent's definition names: `model:PROVIDER/NAME`, or the `--model` of an agent program. */
 export function configuredModel(agent: work.AgentSpec | undefined): string | null {
   if (agent?.kind === 'model') return agent.argv[1]?.replace(/^[^/]*\//, '') ?? null;
-  const argv = agent?.kind === 'preset' ? agent.argv : [];
-  const at = argv.findLastIndex((word) => word === '-m' || word === '--model' || word.startsWith('--model='));
-  return at < 0 ? null : (/^--model=(.+)/.exec(argv[at]!)?.[1] ?? argv[at + 1] ?? null);
+  return agent?.kind === 'preset' ? modelFlag(agent.argv) : null;
 }
 
 function put<T>(rows: Map<string, T>, key: string, record: T | null): void {

@@ -153,6 +153,13 @@ export interface AgentChoice {
   readonly timeoutMs: number | null;
   /** Declared price of one attempt in millionths of a USD; null if there is none. */
   readonly attemptPrice: number | null;
+  /** The price of a preset or an ACP agent, in millionths of a USD per million tokens. It replaces a reported cost. */
+  readonly tokenPrice?: {
+    readonly input: number;
+    readonly output: number;
+    readonly cacheRead?: number;
+    readonly cacheWrite?: number;
+  };
   /** Folders that it may write to in the full sandbox, and whose changes are kept: absolute, or starting with `~/`. */
   readonly state?: readonly string[];
   /**

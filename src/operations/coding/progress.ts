@@ -15,6 +15,8 @@ const ADMISSION_MS = 3000;
 
 /** By message id, because a handler runs again from the top after each wait. */
 const admissionTimers = new Map<string, NodeJS.Timeout>();
+/** The subjects of `warnOnce`, which are the texts before a colon. */
+const warned = new Set<string>();
 
 export class ProgressReporter {
   readonly #listener: ProgressListener | undefined;
@@ -35,6 +37,15 @@ export class ProgressReporter {
     admissionTimers.delete(this.#message);
     if (this.#last === (this.#last = JSON.stringify(progress)) && warning === undefined) return;
     this.#sending = this.#sending.then(() => this.#listener?.(this.#request, progress, warning)).catch(() => {});
+  }
+
+  /** Reports warnings that every task would repeat, once in this process. */
+  warnOnce(progress: Progress, warnings: readonly string[]): void {
+    for (const warning of warnings) {
+      const [subject = ''] = warning.split(': ', 1);
+      if (!warned.has(subject)) this.report(progress, warning);
+      warned.add(subject);
+    }
   }
 
   /** Reports a wait for the budget, unless another report comes first. */

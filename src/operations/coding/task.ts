@@ -241,7 +241,9 @@ async function followSession(
   let drainedFor: ReturnType<typeof usageLimitWait> = null;
   const unsubscribe = live.onChange((view) => {
     const limit = usageLimitWait(view, Date.now());
-    const waitMsMax = provider.report(view, limit).is === 'usage-limit' ? LIMIT_WAIT_MS_MAX : PROVIDER_WAIT_MS_MAX;
+    const progress = provider.report(view, limit);
+    call.progress.warnOnce(progress, Object.values(view.run.priceNotes ?? {}));
+    const waitMsMax = progress.is === 'usage-limit' ? LIMIT_WAIT_MS_MAX : PROVIDER_WAIT_MS_MAX;
     if (limit !== null && limit.until - Date.now() > waitMsMax) {
       drainedFor = limit;
       live.drain();
@@ -258,6 +260,7 @@ async function followSession(
   // Record only the ids of memories and not their text, because a ledger cannot be erased.
   const { remembered = [], notes = [] } = view.memory ?? {};
   const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];
+  lines.push(...Object.values(view.run.priceNotes ?? {}));
   for (const { state, via } of notifier?.sent ?? []) lines.push(`sent a ${state} notification by ${via}`);
   await call.save(
     call.state,

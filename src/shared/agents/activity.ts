@@ -152,15 +152,14 @@ async function runAgent(
   const stdout = isPlain ? decisions.finish(decisions.read(printed)) : withoutBlocks(printed);
   const message = decisions.finish(usage.said);
   const said = lastChars(messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, FINAL_MESSAGE_MAX), FINAL_MESSAGE_MAX);
-  // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
-  const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
     exitCode: result.exitCode,
     ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,
     ...(over === null ? {} : { over }),
     durationMs: result.durationMs,
-    cost: usage.cost ?? estimate,
-    ...((estimate ?? 0) > 0 ? { isEstimate: true } : {}),
+    cost: usage.cost,
+    ...(usage.isEstimate && { isEstimate: true }),
+    ...(usage.priceNote !== undefined && { priceNote: usage.priceNote }),
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,

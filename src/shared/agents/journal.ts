@@ -1,10 +1,9 @@
 /**
- * Tracks an agent's token usage by polling its session log files while it runs, so that a token limit can stop it in time. In
+ * Tracks an agent's token usage by polling its session log files while it runs, so that a limit can stop it in time. In
  * this file, "journal" means such a log of the agent program, not a host's journal, and "session" is the agent's conversation.
  *
- * The logs are needed because Codex, Gemini and Copilot print their usage late or never, and leave out their sub-agents. They do
- * append the usage to these files after each model response. The files are only read. A file is counted only if its first line or
- * its directory names the session.
+ * The logs are needed because most programs print their usage late, in part or never. They do append it to these files after each
+ * model response. The files are only read. A file is counted only if its first line or its path names the session.
  */
 import { constants } from 'node:fs';
 import { glob, open, readdir } from 'node:fs/promises';
@@ -13,7 +12,8 @@ import { setTimeout } from 'node:timers/promises';
 import { lineSplitter } from './lines.ts';
 import type { JournalReader } from './usage.ts';
 
-const POLL_MS = 500; // frequent enough, since a model response takes seconds
+const POLL_MS = 100; // well below the time of a model response, so that an agent is stopped before the next one
+const SEARCH_PAUSE_FACTOR = 10; // a state folder may hold thousands of sessions, so a failed search is followed by a longer pause
 const HEAD_BYTES = 4096; // the session id is near the start of the first line
 const POLL_BYTES_MAX = 8 * 1024 * 1024; // per file and poll; the next poll reads the rest
 
@@ -26,36 +26,39 @@ export interface JournalOptions {
   readonly session: () => string | null;
   /** Creates the reader for one file. The program and each of its sub-agents write separate files. */
   readonly reader: () => JournalReader;
-  /** Called with the attempt's total tokens across all files whenever the total grows. */
-  readonly onTokens: (tokens: number) => void;
+  /** Called after a poll that read anything. */
+  readonly onRead: () => void;
   /** Aborted when the program exits. The files are then read one last time. */
   readonly ended: AbortSignal;
 }
 
 /** Polls the session's logs and resolves after the final poll. Unreadable files are ignored. */
-export async function followJournal({ folders, pattern, session, reader, onTokens, ended }: JournalOptions): Promise<void> {
+export async function followJournal({ folders, pattern, session, reader, onRead, ended }: JournalOptions): Promise<void> {
   const followed = new Map<string, JournalTail | null>(); // null marks a file of another session
   let directory: string | null = null;
-  let reported = 0;
+  let pauseMs = POLL_MS;
   for (let isLast = false; !isLast;) {
     // oxlint-disable-next-line no-await-in-loop -- one look after another
-    isLast = await setTimeout(POLL_MS, false, { signal: ended }).catch(() => true);
+    isLast = await setTimeout(pauseMs, false, { signal: ended }).catch(() => true);
     const id = session();
     if (id === null || !/^[\w-]{8,64}$/.test(id)) continue;
+    const searchedAt = performance.now();
     // oxlint-disable-next-line no-await-in-loop -- as above
     directory ??= await findJournalDirectory(folders, pattern, id);
+    pauseMs = POLL_MS + (directory === null ? (performance.now() - searchedAt) * SEARCH_PAUSE_FACTOR : 0);
     if (directory === null) continue;
     // oxlint-disable-next-line no-await-in-loop -- as above
-    const paths = await Promise.all([directory, join(directory, id)].map(listJournals));
-    let tokens = 0;
+    const paths = await Promise.all([directory, join(directory, id), join(directory, id, 'subagents')].map(listJournals));
+    let bytes = 0;
     for (const path of paths.flat()) {
       // oxlint-disable-next-line no-await-in-loop -- as above
-      if (!followed.has(path)) followed.set(path, (await belongsToSession(path, id)) ? new JournalTail(path, reader()) : null);
+      const belongs = followed.has(path) ? null : await belongsToSession(path, id);
+      if (belongs !== null) followed.set(path, belongs ? new JournalTail(path, reader()) : null);
       const file = followed.get(path);
       // oxlint-disable-next-line no-await-in-loop -- as above
-      if (file != null) tokens += await file.read();
+      if (file != null) bytes += await file.read();
     }
-    if (tokens > reported) onTokens((reported = tokens));
+    if (bytes > 0) onRead();
   }
 }
 
@@ -76,8 +79,11 @@ async function listJournals(directory: string): Promise<string[]> {
   return names.filter((name) => name.endsWith('.jsonl')).map((name) => join(directory, name));
 }
 
-async function belongsToSession(path: string, session: string): Promise<boolean> {
-  return dirname(path).endsWith(session) || (await read(path, 0, HEAD_BYTES)).includes(session);
+/** Returns null for a file that is still empty. */
+async function belongsToSession(path: string, session: string): Promise<boolean | null> {
+  if (path.includes(session)) return true;
+  const head = await read(path, 0, HEAD_BYTES);
+  return head.length === 0 ? null : head.includes(session);
 }
 
 /**
@@ -97,23 +103,22 @@ async function read(path: string, from: number, max: number): Promise<Buffer> {
   }
 }
 
-/** Reads one log file incrementally and returns its running token total. */
+/** Reads one log file incrementally. */
 class JournalTail {
   readonly #path: string;
-  readonly #reader: JournalReader;
   readonly #lines: ReturnType<typeof lineSplitter>;
   #offset = 0;
 
   constructor(path: string, reader: JournalReader) {
     this.#path = path;
-    this.#reader = reader;
-    this.#lines = lineSplitter((line) => reader.feed(line));
+    this.#lines = lineSplitter(reader);
   }
 
+  /** Returns the number of new bytes. */
   async read(): Promise<number> {
     const bytes = await read(this.#path, this.#offset, POLL_BYTES_MAX);
     this.#offset += bytes.length;
     this.#lines.push(bytes);
-    return this.#reader.tokens();
+    return bytes.length;
   }
 }

@@ -38,6 +38,8 @@ import { presetCommand } from './presets/preset-command.ts';
 import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
 import { resolveStatePath, type PreparedState, preparePrivateState, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
+import { agentPricing } from './cost/agent-pricing.ts';
+import { hasOwnTokenPrice } from './cost/call-tally.ts';
 
 // The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
 // quarter of what a client usually has.
@@ -174,7 +176,11 @@ export async function prepareLaunch(
     settings: [...agent.argv, ...[...agent.passEnv, ...settings].map((name) => `${name}=${baseEnv[name] ?? ''}`)],
     hasVariables: agent.passEnv.some((name) => (baseEnv[name] ?? '') !== ''),
   };
-  const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal: null };
+  const journal =
+    preset?.journal === undefined
+      ? null
+      : { folders: [...privateFolders, resolveStatePath(preset.state[0]!, env)], pattern: preset.journal };
+  const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal };
 
   return (isResuming) => {
     if (agent.kind === 'model')
@@ -194,7 +200,7 @@ export async function prepareLaunch(
       sandbox: payload.sandbox,
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
-      usd: values.usd,
+      usd: hasOwnTokenPrice(agent) ? '' : values.usd, // the program would count at its own prices
       // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
       files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
       attachments: attached.paths,
@@ -208,10 +214,6 @@ export async function prepareLaunch(
       ...(promptArguments.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
       ...(preset.newSession === undefined ? {} : { session }),
       stopSignal: preset.stopSignal,
-      journal:
-        preset.journal === undefined
-          ? null
-          : { folders: [...privateFolders, resolveStatePath(preset.state[0]!, env)], pattern: preset.journal },
     };
   };
 }
@@ -305,6 +307,7 @@ function modelInput(
     headers,
     key,
     budget,
+    ...(agent.attemptPrice === null && { pricing: agentPricing(agent, env) }),
     timeoutMs: agent.timeout,
     checks,
     offersCheck,

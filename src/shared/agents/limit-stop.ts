@@ -54,9 +54,9 @@ export class LimitStop {
       : null;
   }
 
-  #stopsItself({ cost, estimate }: Usage): boolean {
+  #stopsItself({ cost }: Usage): boolean {
     return (
-      hasSpentBudget(this.#payload, cost ?? estimate ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null
+      hasSpentBudget(this.#payload, cost ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null
     );
   }
 }

@@ -17,9 +17,12 @@ import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
 import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock, refreshLockPath } from './login-refresh-lock.ts';
 import { followLogins, type LoginLayers } from './undeclared-logins.ts';
-import { outputTraits } from './output-formats.ts';
+import { agentPricing } from './cost/agent-pricing.ts';
+import { type PricedUsage, priceUsage } from './cost/attempt-cost.ts';
+import { CallTally } from './cost/call-tally.ts';
+import { presetForAgent } from './presets/preset-table.ts';
 import { UsageReports } from './usage-reports.ts';
-import { journalReader, usageReader, type Usage } from './usage.ts';
+import { usageReader } from './usage.ts';
 
 export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
 /** How much of the process's output is kept in its result. */
@@ -32,7 +35,7 @@ const LOOP_CHECKS_PER_MS = 2;
 
 export interface AgentProcessOutcome {
   readonly result: ExecResult;
-  readonly usage: Usage;
+  readonly usage: PricedUsage;
   readonly decisions: DecisionReader;
   readonly looped: boolean;
   /** The limit that the process exceeded, or null. */
@@ -77,19 +80,12 @@ async function monitor(
 ): Promise<AgentProcessOutcome> {
   const { task, failures, conversation, dependencies: needed, earlier } = payload;
   const given = JSON.stringify([task.title, task.text, failures, conversation, needed, earlier]);
-  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices, given });
-  const newJournalReader = journalReader(payload.agent.usage, new Date().toISOString());
-  let journalTokens: number | null = null;
-  const usage = (): Usage => {
-    const printed = reader.usage();
-    if (journalTokens === null) return printed;
-    // Both stdout and the session log have a count. The log's count normally wins, because Codex prints a total that includes
-    // earlier attempts of a resumed session.
-    return {
-      ...printed,
-      tokens: outputTraits(payload.agent.usage).journalOmitsCalls ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
-    };
-  };
+  const pricing = agentPricing(payload.agent, env);
+  const reader = usageReader(payload.agent.usage, { session, pricing, given });
+  const journalReader = presetForAgent(payload.agent)?.output.journalReader ?? null;
+  const startedAt = new Date().toISOString();
+  const logged = new CallTally(pricing);
+  const usage = (hasSucceeded = false): PricedUsage => priceUsage(payload.agent, reader.usage(), logged.totals, hasSucceeded);
   const detector = dependencies.loop();
   const attemptMeter = dependencies.meter?.(payload, () => checkUsage());
   const stop = new AbortController();
@@ -104,9 +100,8 @@ async function monitor(
     const used = usage();
     // The model is answering, so the login works. Release the lock, so that other agents stop waiting for a refresh.
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
-    const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
-    reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
-    limitStop.onUsage(used, attemptMeter?.at({ ...used, cost: used.cost ?? used.estimate }) ?? null);
+    reports.update(used);
+    limitStop.onUsage(used, attemptMeter?.at(used) ?? null);
   };
   const checkAction = (line: string): void => {
     const now = performance.now();
@@ -129,16 +124,13 @@ async function monitor(
   const timeoutMs = Math.min(payload.agent.timeout, attemptMeter?.time?.leftMs ?? Infinity);
   const ended = new AbortController();
   const journalPolling =
-    journal === null || newJournalReader === null
+    journal === null || journalReader === null
       ? null
       : followJournal({
           ...journal,
-          session: () => reader.usage().session,
-          reader: newJournalReader,
-          onTokens: (tokens) => {
-            journalTokens = tokens;
-            checkUsage();
-          },
+          session: () => reader.usage().session?.replace(/@\d+$/, '') ?? null, // the ACP client appends the session's cost
+          reader: () => journalReader(logged, startedAt),
+          onRead: checkUsage,
           ended: ended.signal,
         }).catch(() => {}); // on failure, fall back to the token counts from stdout
   const running = io.exec(argv, {
@@ -172,5 +164,11 @@ async function monitor(
   const over = limitStop.endedBy(result, usage());
   // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
   const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
-  return { result, usage: usage(), decisions: reader.decisions, looped, over: over ?? result.over ?? timeViolation ?? null };
+  return {
+    result,
+    usage: usage(result.ended === 'exit' && result.exitCode === 0),
+    decisions: reader.decisions,
+    looped,
+    over: over ?? result.over ?? timeViolation ?? null,
+  };
 }

@@ -20,7 +20,7 @@ type OtherFormat = Exclude<AgentFormat, Preset['usage']>;
 
 const OWN_LINES: OutputTraits = {
   usageParser,
-  estimatesCost: false,
+  reportsCostAtEnd: false,
   journalReader: null,
   journalOmitsCalls: false,
   exitsZeroOnError: false,
@@ -33,7 +33,7 @@ const OWN_LINES: OutputTraits = {
 const OTHER_FORMATS: Readonly<Record<OtherFormat, OutputTraits>> = {
   none: {
     usageParser: () => () => {},
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader: null,
     journalOmitsCalls: false,
     exitsZeroOnError: false,
@@ -44,21 +44,20 @@ const OTHER_FORMATS: Readonly<Record<OtherFormat, OutputTraits>> = {
   },
   'skein-jsonl': OWN_LINES,
   // The program behind the client may be Gemini, which reports its retries as plain text.
-  'acp-jsonl': { ...OWN_LINES, transcribeLine: gemini.output.transcribeLine },
+  'acp-jsonl': { ...OWN_LINES, journalOmitsCalls: true, transcribeLine: gemini.output.transcribeLine },
 };
 
 /**
  * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They print running totals. A total is
- * null if any response lacked a usage report.
+ * null if any response lacked a usage report. `call` has the tokens that were used since the previous line.
  */
 function usageParser(state: MutableUsage): (line: string) => void {
-  let knownCost: number | null = null;
   return (line) => {
     const event = parse(line);
     if (event?.type === 'usage') {
       state.tokens = sum(event.tokens);
       state.cost = sum(event.costMicros);
-      knownCost = state.cost ?? knownCost;
+      state.calls.add(object(event.call) ?? {});
       if (event.cachedTokens !== undefined) state.cachedTokens = sum(event.cachedTokens) ?? 0;
     }
     if (event?.type === 'session') state.session = text(event.session) ?? state.session;
@@ -69,8 +68,6 @@ function usageParser(state: MutableUsage): (line: string) => void {
       const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
       if (!state.saidDone)
         recordError(state, event.why, event.isUnreachable === true ? { ...details, isUnreachable: true } : details);
-      // An outage that cuts off a response makes the totals unknown. The responses before it must still be charged.
-      if (event.isUnreachable === true || (details.status ?? 0) >= 500) state.estimate = knownCost;
     }
   };
 }

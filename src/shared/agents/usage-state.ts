@@ -3,12 +3,13 @@ import { messageTail } from '../../core/protocol/runs/questions.ts';
 import type { DecisionReader } from './decision-record.ts';
 import { object } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';
+import type { CallTally, CallTotals } from './cost/call-tally.ts';
 
 export interface Usage {
   /** The reported cost in micro-USD. */
   readonly cost: number | null;
-  /** Micro-USD estimated from tokens and list prices, for a program that reports its cost only at the end. */
-  readonly estimate: number | null;
+  /** The model calls whose tokens the program reported. */
+  readonly calls: CallTotals;
   readonly tokens: number | null;
   /** The part of `tokens` that came from the provider's cache, if the program reports it. */
   readonly cachedTokens?: number;
@@ -23,15 +24,13 @@ export interface Usage {
   readonly error: AgentError | null;
 }
 
-/**
- * Counts the tokens used since the attempt began, from one session log that the program writes while it runs (see journal.ts).
- */
-export interface JournalReader {
-  feed(line: string): void;
-  tokens(): number;
-}
+/** Reads one line of a session log that the program writes while it runs (see journal.ts). */
+export type JournalReader = (line: string) => void;
 
-export type MutableUsage = { -readonly [K in keyof Usage]: Usage[K] } & { readonly decisions: DecisionReader };
+export type MutableUsage = { -readonly [K in keyof Omit<Usage, 'calls'>]: Usage[K] } & {
+  readonly calls: CallTally;
+  readonly decisions: DecisionReader;
+};
 
 export const MESSAGE_CHARS_MAX = 4096;
 

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { journalReader, usageReader } from './usage.ts';
+import { CallTally } from './cost/call-tally.ts';
+import { outputTraits } from './output-formats.ts';
+import { usageReader } from './usage.ts';
 import { readUsage } from '../../../test/features/run/read-usage.ts';
 
 const recorded = (name: string): string => readFileSync(new URL(`./recordings/${name}`, import.meta.url), 'utf8');
@@ -17,7 +19,7 @@ describe('what agents report of themselves', () => {
     expect(readUsage('claude-stream-json', recorded('claude.jsonl'))).toEqual({
       cost: 42318,
       model: 'claude-sonnet',
-      estimate: expect.any(Number),
+      calls: expect.objectContaining({ tokens: 2300 }),
       error: null,
       tokens: 2300,
       session: '5d1c9a52-0a53-4c66-9a2f-0d3a6c8f4b11',
@@ -56,7 +58,11 @@ describe('what agents report of themselves', () => {
       answer('b', 'unheard-of', { input_tokens: 1000, output_tokens: 100 }),
     ];
     const estimate = (1000 + 2500 + 1000 + 100 * 5) * 3 + 6000;
-    expect(readUsage('claude-stream-json', lines.join('\n'))).toMatchObject({ cost: null, estimate, tokens: 14_101 });
+    expect(readUsage('claude-stream-json', lines.join('\n'))).toMatchObject({
+      cost: null,
+      calls: { cost: expect.closeTo(estimate) },
+      tokens: 14_101,
+    });
   });
 
   test('opencode reports the tokens and cost of each step', () => {
@@ -96,8 +102,9 @@ describe('what agents report of themselves', () => {
     (kind, name, first, second) => {
       const lines = recorded(name).split('\n');
       const from = (since: string): number[] => {
-        const reader = journalReader(kind, since)!();
-        return [0, ...lines.map((each) => (reader.feed(each), reader.tokens()))];
+        const calls = new CallTally();
+        const read = outputTraits(kind).journalReader!(calls, since);
+        return [0, ...lines.map((each) => (read(each), calls.totals.tokens))];
       };
       const all = from('2026-12-22T13:00:00.000Z');
       expect(all.at(-1)).toBe(first + second);
@@ -186,7 +193,7 @@ describe('what agents report of themselves', () => {
     fc.assert(
       fc.property(kind, fc.array(hostile, { maxLength: 8 }), (how, lines) => {
         const usage = readUsage(how, lines.join('\n'));
-        for (const figure of [usage.cost, usage.estimate, usage.tokens])
+        for (const figure of [usage.cost, usage.tokens])
           expect(figure === null || (Number.isSafeInteger(figure) && figure >= 0)).toBe(true);
         for (const line of lines) usageReader(how).trajectory(line);
       }),

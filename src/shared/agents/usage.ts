@@ -1,7 +1,7 @@
 /** Extracts cost, tokens, session id and errors from an agent program's output, one line at a time, with its format's parser. */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../core/contracts/index.ts';
-import type { Prices } from './claude-prices.ts';
+import { CallTally, type Pricing } from './cost/call-tally.ts';
 import { DecisionReader } from './decision-record.ts';
 import { outputTraits } from './output-formats.ts';
 import type { JournalReader, MutableUsage, Usage } from './usage-state.ts';
@@ -28,13 +28,13 @@ export function usageReader(
   kind: work.AgentSpec['usage'],
   {
     session,
-    prices = [],
+    pricing,
     given,
-  }: { readonly session?: string | undefined; readonly prices?: Prices | undefined; readonly given?: string } = {},
+  }: { readonly session?: string | undefined; readonly pricing?: Pricing; readonly given?: string } = {},
 ): UsageReader {
   const state: MutableUsage = {
     cost: null,
-    estimate: null,
+    calls: new CallTally(pricing),
     tokens: null,
     session: session ?? null,
     saidDone: false,
@@ -43,23 +43,14 @@ export function usageReader(
     error: null,
   };
   const { usageParser, describeAction } = outputTraits(kind);
-  const parseLine = usageParser(state, prices);
+  const parseLine = usageParser(state);
   return {
     feed: (line) => parseLine(stripVTControlCharacters(line)),
     usage: () => {
       const { decisions: _decisions, ...usage } = state;
-      return usage;
+      return { ...usage, calls: state.calls.totals };
     },
     decisions: state.decisions,
     trajectory: (line) => describeAction(stripVTControlCharacters(line)),
   };
-}
-
-/**
- * Returns a factory for session log readers, or null if the program keeps no such log. `since` is the attempt's start in ISO
- * 8601, needed because the log of a resumed session also contains earlier usage.
- */
-export function journalReader(kind: work.AgentSpec['usage'], since: string): (() => JournalReader) | null {
-  const create = outputTraits(kind).journalReader;
-  return create === null ? null : () => create(since);
 }

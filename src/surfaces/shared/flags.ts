@@ -225,7 +225,7 @@ export const RUN: Flags = {
     type: 'string',
     value: 'IN/OUT',
     help: 'Price of `model:` agents in USD per million input and output tokens; append `/READ/WRITE` for cached input',
-    default: 'unknown',
+    default: 'list prices',
   },
   'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'Pass this environment variable to agents and checks' },
   allow: {

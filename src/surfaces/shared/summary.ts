@@ -100,10 +100,15 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
     ...optionalList('remembered', view.memory?.remembered),
-    notes: [...context.notes, ...(view.memory?.notes ?? []), ...reproductionHint(view)],
+    notes: [...context.notes, ...newPriceNotes(run, context.notes), ...(view.memory?.notes ?? []), ...reproductionHint(view)],
     report: context.report ?? null,
     exit: halt === undefined ? exitStatus(view, context) : { code: 3, why: formatHalt(halt) },
   };
+}
+
+/** Leaves out what the plan has said already. The text before its colon identifies a note. */
+function newPriceNotes({ priceNotes = {} }: work.RunRecord, planned: readonly string[]): string[] {
+  return Object.values(priceNotes).filter((note) => !planned.some((other) => other.startsWith(`${note.split(': ', 1)[0]}: `)));
 }
 
 function reproductionHint({ run, tasks }: RunView): string[] {

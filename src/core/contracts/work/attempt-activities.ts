@@ -146,6 +146,8 @@ export interface AgentResult {
   readonly cost: number | null;
   /** Set when `cost` was estimated from tokens and list prices. */
   readonly isEstimate?: true;
+  /** A warning that the agent's price is unknown or far too low. */
+  readonly priceNote?: string;
   readonly tokens: number | null;
   readonly session: string | null;
   /** The model that the agent's output named. */

@@ -102,6 +102,8 @@ export interface RunRecord {
   readonly spent: number;
   /** The number of attempts with neither a reported cost nor a declared price. */
   readonly unknownCosts: number;
+  /** The latest warning about the price of each agent. */
+  readonly priceNotes?: Readonly<Record<string, string>>;
   /** At most 50, the newest first. */
   readonly alerts?: readonly AlertRecord[];
   /** The reported cost and tokens of each agent, over all sessions. */

@@ -141,7 +141,7 @@ const allowance = {
 export const Allowance = Type.Object(allowance, closed);
 export type Allowance = Static<typeof Allowance>;
 
-/** Micro-USD per million tokens, for the models whose name contains `model`. */
+/** Micro-USD per million tokens, for the models whose name contains `model`. `any model` marks the agent's own price. */
 const ModelPrice = Type.Object(
   { model: Type.String({ minLength: 1, maxLength: 200 }), input: Count, output: Count, cacheRead: Count, cacheWrite: Count },
   closed,

@@ -6,7 +6,7 @@
 /** What cost limits need to know about the programs that print an output format. */
 interface CostTraits {
   /**
-   * - `never`: a run with a cost limit is refused, unless the agent has a declared price.
+   * - `never`: a run with a cost limit is refused, unless the agent or its model has a price.
    * - `expected`: an interrupted attempt that reported tokens but no cost is charged its whole budget.
    * - `varies`: it depends on the model or program behind Skein's own client, so neither rule applies.
    */

@@ -295,6 +295,7 @@ function agentChoice(
     passEnv: entry?.['pass-env'] ?? [],
     timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
     attemptPrice: typeof entry?.price === 'number' ? usdToMicros(entry.price) : null,
+    ...(typeof entry?.price === 'object' && 'preset' in entry && { tokenPrice: priceInMicros(entry.price) }),
     model: modelSettings(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
     ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),

@@ -85,6 +85,10 @@ const TokenPrice = (cacheRead: string) =>
     closed,
   );
 const ListPrice = TokenPrice('a tenth of `input`');
+const AgentPrice = option(
+  'Price in USD per million tokens, or of one attempt that reports no cost. Default: the reported cost, or list prices.',
+  Type.Union([Usd, TokenPrice('`input`')]),
+);
 const QUOTED_PRESETS = PRESET_NAMES.map((name) => `\`${name}\``);
 
 /** The keys of agents that run an external program: presets and shell commands. */
@@ -106,6 +110,7 @@ export const AGENTS = {
     {
       preset: described(`Built-in agent: ${QUOTED_PRESETS.slice(0, -1).join(', ')} or ${QUOTED_PRESETS.at(-1)}.`, Word),
       ...ProgramAgentKeys,
+      price: AgentPrice,
     },
     closed,
   ),
@@ -130,10 +135,7 @@ export const AGENTS = {
         "Name of the variable that holds the API key. Default: the provider's, such as `OPENAI_API_KEY`.",
         Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]{0,199}$' }),
       ),
-      price: option(
-        'Price in USD of one attempt, or per million tokens. Default: unknown.',
-        Type.Union([Usd, TokenPrice('`input`')]),
-      ),
+      price: AgentPrice,
       steps: option('Maximum number of model calls per attempt. Default: 60.', Type.Integer({ minimum: 1, maximum: 1000 })),
       tokens: option(
         'Maximum number of tokens per attempt. Default: 2000000.',
@@ -305,7 +307,7 @@ export const SkeinFile = Type.Object(
       Type.Unsafe<Record<string, AgentEntry>>({ type: 'object', patternProperties: { [AGENT_NAME]: AgentEntry }, ...closed }),
     ),
     prices: option(
-      "Prices for the estimate of a Claude Code attempt that ends without reporting its cost. A key is a part of a model's name. Default: list prices.",
+      "Token prices for attempts that report no cost. A key is a part of a model's name. Default: list prices.",
       Type.Unsafe<Record<string, Static<typeof ListPrice>>>({
         type: 'object',
         patternProperties: { '^\\S{1,200}$': ListPrice },
@@ -476,10 +478,10 @@ function findProblems(value: unknown): Finding[] {
       const schema = AGENTS[kinds[0]!];
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
       if (isMap(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
-      if (isMap(agent) && kinds[0] === 'model') {
-        reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
+      if (isMap(agent) && kinds[0] !== 'command')
+        reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(ListPrice.properties));
+      if (isMap(agent) && kinds[0] === 'model')
         reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
-      }
       // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
       // agent matches none.
       for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);

@@ -12,7 +12,7 @@ import { clip } from './record-size.ts';
 
 export type Spending = Pick<
   work.AgentResult,
-  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord' | 'model'
+  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord' | 'model' | 'priceNote'
 >;
 
 /** The optional fields of a usage that the records of its task keep. */

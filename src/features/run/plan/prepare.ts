@@ -6,7 +6,8 @@ import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
-import { AGENT_FORMATS } from '../../../core/protocol/runs/run-options.ts';
+import { isUnpriced } from '../../../shared/agents/cost/agent-pricing.ts';
+import { priceNotes, priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {
@@ -253,7 +254,8 @@ export async function prepare(
   const notes = [
     ...tasks.value.notes,
     ...placed.value.notes,
-    ...userAgents.flatMap((agent) => modelNote(agent) ?? []),
+    ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
+    ...priceNotes(spec.reviewer === undefined ? userAgents : [...userAgents, spec.reviewer], process.env),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
@@ -318,7 +320,7 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
 }
 
 /**
- * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because the limit could not
+ * Returns a problem if a cost limit applies to an agent that has no reported, declared or list price, because the limit could not
  * be enforced. In `allowances`, `agents` has the limits of named agents, and `each` has the limits of a single attempt.
  */
 function unknownCostProblem(
@@ -327,15 +329,15 @@ function unknownCostProblem(
 ): Problem | null {
   const costLimit = (agent: string): number | null =>
     costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
+  // A model agent starts anyway, and the run stops at its first unknown cost.
   const unpriced = agents.find(
-    ({ name, usage, attemptPrice }) =>
-      attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never' && costLimit(name) !== null,
+    (agent) => agent.kind !== 'model' && costLimit(agent.name) !== null && isUnpriced(agent, process.env),
   );
   if (unpriced === undefined) return null;
   return {
     kind: 'usage',
     what: `agent ${unpriced.name} does not report its cost, so a cost limit of ${costLimit(unpriced.name)! / 1e6} USD cannot be enforced`,
-    details: ['in skein.yaml, "price: 0.50" under the agent declares USD per attempt; use "price: 0" for a free agent'],
+    details: [priceRemedy(unpriced.usage !== 'none')],
     next: 'declare its price, or remove the cost limit',
   };
 }

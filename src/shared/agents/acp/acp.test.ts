@@ -110,7 +110,7 @@ describe('an ACP session', () => {
       { type: 'result', tool: 'edit', ok: true, text: 'written' },
       { type: 'tool', tool: 'execute', input: '{"description":"npm test"}' },
       { type: 'denial', tool: 'execute', text: 'npm test: shell commands need the full sandbox' },
-      { type: 'usage', tokens: 30, costMicros: null },
+      { type: 'usage', tokens: 30, costMicros: null, call: expect.objectContaining({ isTotal: true }) },
       { type: 'text', text: 'Done' },
     ]);
   });

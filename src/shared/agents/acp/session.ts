@@ -9,6 +9,8 @@ import type { AcpJob } from './agent.ts';
 import type { KnownAgent } from './known-agents.ts';
 import { type PermissionScope, decidePermission } from './permissions.ts';
 import { type AcpLine, UpdatePrinter } from './updates.ts';
+import type { ReportedCall } from '../cost/call-tally.ts';
+import { type Fields, sum } from '../json-fields.ts';
 
 export type SessionOutcome = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
 
@@ -173,10 +175,13 @@ export class AcpSession {
     const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#sessionId!, prompt });
     await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
-    const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
+    const usage = (response as { usage?: Fields | null }).usage ?? {};
+    const { totalTokens: tokens, outputTokens: output, cachedReadTokens: cacheRead, cachedWriteTokens: cacheWrite } = usage;
     // An agent with `hasPartialTokens` reports only its last response, so the total stays unknown.
     if (typeof tokens === 'number' && this.#environment.known?.hasPartialTokens !== true) this.#tokens = tokens;
-    this.#printUsage();
+    // Agents differ in whether their input count includes the cache, but their totals do.
+    const input = (this.#tokens ?? 0) - (sum(output) ?? 0);
+    this.#printUsage(this.#tokens === null ? undefined : { input, output, cacheRead, cacheWrite, isTotal: true });
     const { stopReason } = response;
     return { ok: stopReason === 'end_turn', why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}` };
   }
@@ -209,9 +214,9 @@ export class AcpSession {
     this.#environment.print({ type: 'session', session: `${this.#sessionId}@${this.#cost ?? this.#costBefore}` });
   }
 
-  #printUsage(): void {
+  #printUsage(call?: ReportedCall): void {
     const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
-    this.#environment.print({ type: 'usage', tokens: this.#tokens, costMicros });
+    this.#environment.print({ type: 'usage', tokens: this.#tokens, costMicros, ...(call && { call }) });
   }
 }
 

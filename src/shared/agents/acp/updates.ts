@@ -5,6 +5,7 @@
  */
 import type { SessionUpdate, ToolCallUpdate } from '@agentclientprotocol/sdk';
 import type { work } from '../../../core/contracts/index.ts';
+import type { ReportedCall } from '../cost/call-tally.ts';
 
 /** One line of the client's output. */
 export type AcpLine =
@@ -14,7 +15,7 @@ export type AcpLine =
   | { readonly type: 'result'; readonly tool: string; readonly ok: boolean; readonly text: string }
   | { readonly type: 'denial'; readonly tool: string; readonly text: string }
   /** Totals for this attempt, or null if unknown. */
-  | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null }
+  | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null; readonly call?: ReportedCall }
   | {
       readonly type: 'end';
       readonly ok: boolean;

@@ -13,6 +13,7 @@ import type { ModelResponse, AskModel, ModelToolCall, ModelMessage, ModelRequest
 import { type ToolExchange, fitHistory, historyChars, prune } from './pruning.ts';
 import { Spending, type UsageTotals } from './spending.ts';
 import type { Tool } from './tools.ts';
+import type { Pricing, ReportedCall } from '../cost/call-tally.ts';
 
 export interface ConversationLimits {
   readonly stepsMax: number;
@@ -20,6 +21,8 @@ export interface ConversationLimits {
   /** The attempt's cost limit in micro-USD, or null for no limit. */
   readonly budget: number | null;
   readonly price: TokenPrice | null;
+  /** How tokens count toward `budget` if there is no `price`. */
+  readonly pricing?: Pricing | undefined;
   /** A stream that sends nothing for this long has timed out. */
   readonly idleMs: number;
   /** When the attempt must end, on the clock of the injected `now`. */
@@ -36,7 +39,7 @@ export type ModelAgentEvent =
   | { readonly type: 'tool'; readonly tool: string; readonly input: string; readonly ok: boolean }
   | { readonly type: 'retry'; readonly why: string; readonly waitMs: number }
   | { readonly type: 'note'; readonly text: string }
-  | ({ readonly type: 'usage' } & UsageTotals)
+  | ({ readonly type: 'usage'; readonly call: ReportedCall | null } & UsageTotals)
   | ({ readonly type: 'end' } & ConversationOutcome & EndDetails);
 
 /**
@@ -92,7 +95,7 @@ export async function runConversation(
   const exchanges: ToolExchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(limits.deadline - io.now()), 2 ** 31 - 1)));
-  const spending = new Spending(limits.price);
+  const spending = new Spending(limits.price, limits.pricing);
   const finishWith = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
@@ -137,7 +140,7 @@ export async function runConversation(
     // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
     while (isTooLong(answer) && shorten())
       answer = await askWithRetries({ instructions, messages, signal }, limits, io, spending);
-    io.say({ type: 'usage', ...spending.totals() });
+    io.say({ type: 'usage', ...spending.totals(), call: answer.ok ? answer.tokens : null });
     if (!answer.ok && isTooLong(answer))
       return finishWith(false, `the task does not fit the model's context window: ${answer.what}`);
     if (!answer.ok && answer.status !== undefined)

@@ -11,6 +11,7 @@ import { resolveContextSettings, parseModelArgv } from './model-config.ts';
 import { runConversation, type ModelAgentEvent } from './conversation.ts';
 import { connectModel, formatModelError } from './provider.ts';
 import { createModelTools } from './tools.ts';
+import type { Pricing } from '../cost/call-tally.ts';
 
 /** The job that the program reads from stdin, as JSON. */
 export interface ModelJob {
@@ -21,6 +22,8 @@ export interface ModelJob {
   readonly key: string;
   /** Cost limit in micro-USD, or null for no limit. */
   readonly budget: number | null;
+  /** Absent if the agent has a flat price. */
+  readonly pricing?: Pricing;
   /** Time limit for the whole attempt. */
   readonly timeoutMs: number;
   /**
@@ -73,7 +76,7 @@ async function runAttempt(): Promise<string> {
   });
   const outcome = await runConversation(
     job.prompt,
-    { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
+    { stepsMax, tokensMax, price, pricing: job.pricing, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
     { ask: askModel, tools, say: printEvent, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );

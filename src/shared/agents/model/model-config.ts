@@ -217,7 +217,7 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
 }
 
 /** Describes a model agent in one line for the plan, which is shown before any money is spent. Returns null for other agents. */
-export function modelNote(agent: work.AgentSpec): string | null {
+export function modelNote(agent: work.AgentSpec, isUnpriced: boolean): string | null {
   const model = agent.kind === 'model' ? parseModelArgv(agent.argv) : null;
   if (model === null) return null;
   const usd = (micros: number): string => `$${micros / 1e6}`;
@@ -227,7 +227,9 @@ export function modelNote(agent: work.AgentSpec): string | null {
       ? `${usd(model.price.input)} in${cached} and ${usd(model.price.output)} out per million tokens, as declared`
       : agent.attemptPrice !== null
         ? `${usd(agent.attemptPrice)} per attempt, as declared`
-        : 'price unknown';
+        : isUnpriced
+          ? 'price unknown'
+          : 'cost estimated from its tokens';
   const where = model.baseUrl === null ? `the endpoint of ${providerPackageName(model.provider)}` : new URL(model.baseUrl).host;
   const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
   return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;

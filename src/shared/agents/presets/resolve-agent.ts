@@ -10,7 +10,8 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { parseAcpCommand } from '../acp/agent.ts';
 import { selectedCloud, credentialNames } from '../agent-variables.ts';
-import { modelPrices, type UserPrices } from '../claude-prices.ts';
+import type { TokenRates } from '../../llm/model-prices.ts';
+import { storedOwnPrice, storedPrices } from '../cost/call-tally.ts';
 import { modelToArgv, chooseModel, type ModelOptions, DEFAULT_MODEL_OPTIONS } from '../model/model-config.ts';
 import { presetArgv } from './preset-command.ts';
 import { splitWords } from '../split-words.ts';
@@ -32,7 +33,10 @@ export interface AgentRequest {
   readonly attemptPrice: number | null;
   /** The folders in which the program keeps its own state, such as its login. They stay writable in the sandbox. */
   readonly state?: readonly string[];
-  readonly prices?: UserPrices;
+  /** In USD per million tokens, by a part of the model's name. */
+  readonly prices?: Readonly<Record<string, TokenRates>>;
+  /** The price of a preset or an ACP agent, in micro-USD per million tokens. */
+  readonly tokenPrice?: TokenRates;
   /** Settings for a `model:` agent. */
   readonly model?: ModelOptions;
 }
@@ -77,6 +81,8 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     only: null,
     ...(request.state === undefined ? {} : { state: [...request.state] }),
   };
+  const rows = request.tokenPrice === undefined ? storedPrices(request.prices ?? {}) : storedOwnPrice(request.tokenPrice);
+  const prices = rows.length === 0 ? {} : { prices: rows };
   const passedVariables = (preset: Preset | undefined): string[] => [
     ...new Set([...credentialNames(preset, context.env ?? {}), ...request.passEnv]),
   ];
@@ -92,7 +98,7 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     const acp = parseAcpCommand(request, context);
     if (!acp.ok) return acp;
     const agent = { ...commonFields, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
-    return { ok: true, agent: { ...agent, usage: 'acp-jsonl', passEnv: passedVariables(presetForAgent(agent)) } };
+    return { ok: true, agent: { ...agent, ...prices, usage: 'acp-jsonl', passEnv: passedVariables(presetForAgent(agent)) } };
   }
   // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as `{task}` or a variable such as
   // `$SKEIN_TASK`, it is a custom shell command instead.
@@ -126,7 +132,6 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       resume: [...preset.resume],
       network: true,
     };
-    const prices = request.prices === undefined || !preset.output.estimatesCost ? {} : { prices: modelPrices(request.prices) };
     return { ok: true, agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) } };
   }
   if (request.spec.startsWith('model:')) {
@@ -138,7 +143,15 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter((name) => name !== '');
     return {
       ok: true,
-      agent: { ...commonFields, kind: 'model', argv: modelToArgv(answer.model), usage: 'skein-jsonl', passEnv, network: true },
+      agent: {
+        ...commonFields,
+        ...prices,
+        kind: 'model',
+        argv: modelToArgv(answer.model),
+        usage: 'skein-jsonl',
+        passEnv,
+        network: true,
+      },
     };
   }
   if (request.spec.startsWith('recorded:')) {

@@ -5,7 +5,7 @@
  * A "session" here is the program's own conversation, which a later attempt can resume. A "spec" is the description of an agent,
  * with its command line, that a run stores.
  */
-import type { Prices } from '../claude-prices.ts';
+import type { CallTally } from '../cost/call-tally.ts';
 import type { Fields } from '../json-fields.ts';
 import type { AgentError } from '../provider-errors.ts';
 import type { TranscriptEntry } from '../transcript/events.ts';
@@ -45,6 +45,8 @@ export interface PresetTraits {
   readonly stopSignal: 'SIGINT' | undefined;
   /** Glob of the file where the program logs its token usage while it runs, relative to the first folder in `state`. */
   readonly journal: string | undefined;
+  /** Finds the model that the user selected, for a program that reports no cost. By default, only its flag is read. */
+  readonly selectedModel: ((settings: ProgramSettings) => SelectedModel) | undefined;
   /** Environment variables that contain credentials. */
   readonly keys: readonly string[];
   /**
@@ -86,14 +88,25 @@ export interface PresetTraits {
   readonly output: OutputTraits;
 }
 
+export interface ProgramSettings {
+  /** The value of `--model`. */
+  readonly flag: string | null;
+  readonly argv: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Returns a file of the first folder in `state`, or '' if it is missing. */
+  readonly read: (file: string) => string;
+}
+
+export type SelectedModel = Readonly<Partial<Record<'model' | 'provider' | 'baseUrl', string | null | undefined>>>;
+
 /** How to read what a program prints. These functions ignore unknown events, and never throw on malformed input. */
 export interface OutputTraits {
   /** Collects cost, tokens, session id and errors in `state`. A value that was not reported stays null, never 0. */
-  readonly usageParser: (state: MutableUsage, prices: Prices) => (line: string) => void;
-  /** Whether `usageParser` estimates the cost from tokens, and so needs the user's prices. */
-  readonly estimatesCost: boolean;
-  /** Reads the preset's `journal`, from the time `since` in ISO 8601. */
-  readonly journalReader: ((since: string) => JournalReader) | null;
+  readonly usageParser: (state: MutableUsage) => (line: string) => void;
+  /** Whether the program always reports a cost, but only when it ends. */
+  readonly reportsCostAtEnd: boolean;
+  /** Adds the calls in one file of the preset's `journal` to `calls`, from the time `since` in ISO 8601. */
+  readonly journalReader: ((calls: CallTally, since: string) => JournalReader) | null;
   /** If true, the printed token count replaces the journal's when it is larger. */
   readonly journalOmitsCalls: boolean;
   readonly exitsZeroOnError: boolean;

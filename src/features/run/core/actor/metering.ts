@@ -57,6 +57,7 @@ export class Metering {
       spent: run.spent + (cost ?? 0),
       unknownCosts: run.unknownCosts + (cost === null ? 1 : 0),
       used,
+      ...(spending.priceNote !== undefined && { priceNotes: { ...run.priceNotes, [agent]: spending.priceNote } }),
     });
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
     const costFields = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };

@@ -35,6 +35,7 @@ import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
 import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
 import { describeLimit, DraftSpending } from './spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
+import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
 /** The prefix of the name that drafting uses in place of a run number. */
 export const DRAFT_PREFIX = 'draft-';
@@ -84,13 +85,13 @@ class Drafting {
     const ended = await this.#runSupervised();
     const problem = 'kind' in ended ? ended : await this.#writeTaskFile(ended.text);
     const valid = problem === null ? (ended as ValidDraft) : null;
-    const { spent, unknown, tokens } = this.#spending;
+    const { spent, unknown, tokens, priceNote } = this.#spending;
     return {
       problem,
       file: valid === null ? null : this.#job.output.path,
       kept: valid === null && this.#hasSavedDraft ? this.#draftPath : null,
       tasks: valid?.tasks.map(({ id, title, needs, claims, checks }) => ({ id, title, needs, claims, checks })) ?? [],
-      notes: valid?.notes ?? [],
+      notes: [...(valid?.notes ?? []), ...(priceNote === undefined ? priceNotes([this.#agent], process.env) : [priceNote])],
       agent: this.#agent.name,
       attempts: this.#attempts,
       cost: { spent, unknown, ...(this.#spending.isEstimate ? { isEstimate: true as const } : {}) },

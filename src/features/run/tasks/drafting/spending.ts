@@ -21,6 +21,8 @@ export class DraftSpending {
   unknown = 0;
   /** Whether a part of `spent` was estimated. */
   isEstimate = false;
+  /** A warning that the agent's price is unknown or far too low. */
+  priceNote: string | undefined;
   #model: string | undefined;
   readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
@@ -61,7 +63,8 @@ export class DraftSpending {
   }
 
   /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
-  charge({ cost: reported, tokens, durationMs, isEstimate, model }: Spending): void {
+  charge({ cost: reported, tokens, durationMs, isEstimate, model, priceNote }: Spending): void {
+    this.priceNote = priceNote ?? this.priceNote;
     this.#model = model ?? this.#model;
     const cost = reported ?? this.#agent.attemptPrice;
     this.isEstimate ||= (isEstimate ?? flatEstimate(reported, cost).isEstimate) === true;

@@ -34,6 +34,7 @@ export const aider: PresetTraits = {
   readFlag: '--read',
   stopSignal: undefined,
   journal: undefined,
+  selectedModel: undefined,
   keys: [
     'ANTHROPIC_API_KEY',
     'OPENAI_API_KEY',
@@ -76,7 +77,7 @@ export const aider: PresetTraits = {
   credentials: "set the API key of the model's provider, such as ANTHROPIC_API_KEY",
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader: null,
     journalOmitsCalls: false,
     exitsZeroOnError: true,
@@ -107,9 +108,15 @@ function usageParser(state: MutableUsage): (line: string) => void {
     const tokens = /^Tokens: (.*?) received/.exec(line);
     if (tokens !== null) {
       // "Tokens: 12k sent, 3.1k cache write, 2k cache hit, 850 received." Cache counts are part of what was sent.
-      const sent = /([\d.,]+[kM]?) sent/.exec(line);
-      const received = /([\d.,]+[kM]?) received/.exec(line);
-      const used = sum(parseAbbreviatedCount(sent?.[1]), parseAbbreviatedCount(received?.[1]));
+      const count = (kind: string): number | null => parseAbbreviatedCount(new RegExp(`([\\d.,]+[kM]?) ${kind}`).exec(line)?.[1]);
+      const call = {
+        input: count('sent'),
+        output: count('received'),
+        cacheRead: count('cache hit'),
+        cacheWrite: count('cache write'),
+      };
+      state.calls.add({ model: state.model, ...call });
+      const used = sum(call.input, call.output);
       if (used !== null) state.tokens = (state.tokens ?? 0) + used;
       state.saidDone = true;
       state.error = null;

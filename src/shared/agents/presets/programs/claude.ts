@@ -1,9 +1,9 @@
 /** The preset for Claude Code: how to start it, what it needs, and how to read its output. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { estimateClaudeCost, type Prices } from '../../claude-prices.ts';
+import type { CallTally, ReportedCall } from '../../cost/call-tally.ts';
 import { type Fields, micros, object, parse, sum, text } from '../../json-fields.ts';
 import { asList, asObject, asText, contentText, retryEntry, type Sink, toolCall } from '../../transcript/formats.ts';
-import { type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
+import { type JournalReader, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
 import type { PresetTraits } from '../traits.ts';
 
 export const claude: PresetTraits = {
@@ -27,7 +27,8 @@ export const claude: PresetTraits = {
   fileFlag: undefined,
   readFlag: undefined,
   stopSignal: 'SIGINT',
-  journal: undefined,
+  journal: 'projects/*/{session}*.jsonl',
+  selectedModel: undefined,
   keys: ['ANTHROPIC_API_KEY', 'ANTHROPIC_AUTH_TOKEN', 'CLAUDE_CODE_OAUTH_TOKEN'],
   providerKeys: undefined,
   variables: [
@@ -107,9 +108,9 @@ export const claude: PresetTraits = {
   credentials: 'run `claude` once and log in, or set ANTHROPIC_API_KEY',
   output: {
     usageParser,
-    estimatesCost: true,
-    journalReader: null,
-    journalOmitsCalls: false,
+    reportsCostAtEnd: true,
+    journalReader,
+    journalOmitsCalls: true, // compaction and side requests
     exitsZeroOnError: false,
     exitError: null,
     describeAction,
@@ -128,11 +129,10 @@ const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new 
   ['overloaded', 'rate-limit'],
 ]);
 
-function usageParser(state: MutableUsage, prices: Prices): (line: string) => void {
+function usageParser(state: MutableUsage): (line: string) => void {
   const models: Fields[] = []; // the usage per model, collected from all `result` events so far
-  const responses = new Map<string, { tokens: number; cost: number; chars: number }>();
+  const responses = new Map<string, { tokens: number; chars: number }>();
   let tokens = 0;
-  let estimate = 0;
   /**
    * Updates the token count and the estimated cost from one response. Claude Code prints a response once per content block, each
    * time with the same usage, so only the difference from the previous copy is added. `chars` counts the characters that the
@@ -140,18 +140,33 @@ function usageParser(state: MutableUsage, prices: Prices): (line: string) => voi
    */
   const countResponse = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
     const id = text(message.id) ?? String(responses.size);
-    const before = responses.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
+    const before = responses.get(id) ?? { tokens: 0, chars: 0 };
     const chars = content.map(object).reduce((all, part) => all + writtenChars(part), before.chars);
-    const cost = estimateClaudeCost(text(message.model) ?? '', usage, chars / CHARS_PER_TOKEN, prices);
-    const response = { tokens: claudeTokens(usage) ?? 0, cost, chars };
+    const response = { tokens: claudeTokens(usage) ?? 0, chars };
     responses.set(id, response);
     state.tokens = sum((tokens += response.tokens - before.tokens));
-    state.estimate = sum((estimate += response.cost - before.cost));
+    state.calls.add(responseCall(message.model, usage, chars / CHARS_PER_TOKEN), id);
   };
   // Applies a `result` event, which has the reported cost and the outcome.
   const applyResultEvent = (event: Fields): void => {
-    for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
-      if (model !== null) models.push(model);
+    for (const [model, used] of Object.entries(object(event.model_usage_since_last_result) ?? {}))
+      if (object(used) !== null) models.push({ ...object(used), model });
+    if (models.length > 0) state.calls.clear();
+    for (const {
+      model,
+      inputTokens,
+      outputTokens,
+      cacheReadInputTokens: cacheRead,
+      cacheCreationInputTokens: cacheWrite,
+    } of models)
+      state.calls.add({
+        model,
+        input: sum(inputTokens, cacheRead, cacheWrite),
+        output: outputTokens,
+        cacheRead,
+        cacheWrite,
+        isTotal: true,
+      });
     // Prefer `model_usage_since_last_result`, because `total_cost_usd` and `usage` cover the whole session, which may include
     // earlier attempts.
     const isPerResult = models.length > 0 || object(event.model_usage_since_last_result) !== null;
@@ -201,6 +216,28 @@ function usageParser(state: MutableUsage, prices: Prices): (line: string) => voi
     const { error } = state;
     if (resetsAt !== null && error !== null && (error.status == null ? error.kind === 'rate-limit' : error.status === 429))
       state.error = { ...error, kind: 'usage-limit', resetsAt };
+  };
+}
+
+/** Reads the session log, which unlike the output has each response's final count of output tokens. */
+function journalReader(calls: CallTally, since: string): JournalReader {
+  return (line) => {
+    const event = line.includes('"usage":') ? parse(line) : null;
+    const message = event?.type === 'assistant' && (text(event.timestamp) ?? '') >= since ? object(event.message) : null;
+    if (message !== null) calls.add(responseCall(message.model, object(message.usage) ?? {}), text(message.id));
+  };
+}
+
+function responseCall(model: unknown, usage: Fields, outputMin = 0): ReportedCall {
+  const { cache_read_input_tokens: cacheRead, cache_creation_input_tokens: cacheWrite } = usage;
+  return {
+    model,
+    fallbackModel: 'claude-opus-5-6', // Claude Code reports an unknown model at the price of its default one
+    input: sum(usage.input_tokens, cacheRead, cacheWrite),
+    output: Math.max(sum(usage.output_tokens) ?? 0, outputMin),
+    cacheRead,
+    cacheWrite,
+    cacheWriteHour: object(usage.cache_creation)?.ephemeral_1h_input_tokens,
   };
 }
 

@@ -3,7 +3,8 @@ import { type Fields, object, parse, sum, text } from '../../json-fields.ts';
 import type { TranscriptEntry } from '../../transcript/events.ts';
 import { asList, asObject, asText, contentText, type Sink, toolCall } from '../../transcript/formats.ts';
 import { type JournalReader, type MutableUsage, recordError, recordMessage } from '../../usage-state.ts';
-import type { PresetTraits } from '../traits.ts';
+import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
+import type { CallTally, ReportedCall } from '../../cost/call-tally.ts';
 
 export const codex: PresetTraits = {
   command: ['codex', 'exec'],
@@ -35,6 +36,7 @@ export const codex: PresetTraits = {
   readFlag: undefined,
   stopSignal: undefined,
   journal: 'sessions/*/*/*/*{session}*.jsonl',
+  selectedModel,
   keys: ['CODEX_API_KEY', 'OPENAI_API_KEY'],
   providerKeys: ['OPENAI_API_KEY'],
   variables: ['OPENAI_*', 'AZURE_OPENAI_*', 'CODEX_HOME', 'CODEX_CA_CERTIFICATE', 'CODEX_OSS_*', 'CODEX_ACCESS_TOKEN'],
@@ -77,7 +79,7 @@ export const codex: PresetTraits = {
   credentials: 'run `codex login`, or set CODEX_API_KEY',
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader,
     journalOmitsCalls: false,
     exitsZeroOnError: false,
@@ -98,6 +100,7 @@ function usageParser(state: MutableUsage): (line: string) => void {
       // Input tokens include cached tokens. The figures are cumulative for the session (a "thread" in Codex), so the last turn
       // has the total.
       if (usage !== null) state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
+      if (usage !== null) state.calls.add({ ...tokensBetween({}, usage), isTotal: true }, 'session');
       state.saidDone = true;
       state.error = null;
     }
@@ -111,22 +114,50 @@ function usageParser(state: MutableUsage): (line: string) => void {
 }
 
 /**
- * Reads Codex's session log, which has the cumulative total after each response. Usage from before `since` belongs to earlier
- * attempts of a resumed session, and is subtracted.
+ * Reads Codex's session log, which has a usage record as soon as a response ends. Older versions log only the session's total,
+ * after the response's tools have run. Usage from before `since` belongs to earlier attempts of a resumed session.
  */
-function journalReader(since: string): JournalReader {
-  let tokensBeforeAttempt = 0;
-  let totalTokens = 0;
-  return {
-    feed: (line) => {
-      if (!line.includes('"type":"token_count"')) return; // skip the large lines with file contents and command output
-      const event = parse(line);
-      const usage = object(object(object(event?.payload)?.info)?.total_token_usage);
-      totalTokens = (usage === null ? null : sum(usage.input_tokens, usage.output_tokens)) ?? totalTokens;
-      if ((text(event?.timestamp) ?? '') < since) tokensBeforeAttempt = totalTokens;
-    },
-    tokens: () => totalTokens - tokensBeforeAttempt,
+function journalReader(calls: CallTally, since: string): JournalReader {
+  let before: Fields = {};
+  let hasRecords = false;
+  let model: unknown;
+  let provider: unknown;
+  return (line) => {
+    // Skip the large lines with file contents and command output.
+    const event = /"type":"(?:token_usage_record|token_count|turn_context|session_meta)"/.test(line) ? parse(line) : null;
+    const payload = object(event?.payload);
+    model = payload?.model ?? model;
+    provider = payload?.model_provider ?? provider;
+    const isNew = (text(event?.timestamp) ?? '') >= since;
+    if (isNew && event?.type === 'token_usage_record') {
+      hasRecords = true;
+      calls.add({ model, provider, ...tokensBetween({}, object(payload?.usage) ?? {}) });
+    }
+    const total = object(object(payload?.info)?.total_token_usage);
+    if (total === null) return;
+    if (isNew && !hasRecords) calls.add({ model, provider, ...tokensBetween(before, total) });
+    before = total;
   };
+}
+
+function tokensBetween(before: Fields, after: Fields): ReportedCall {
+  const added = (kind: string): number => (sum(after[`${kind}_tokens`]) ?? 0) - (sum(before[`${kind}_tokens`]) ?? 0);
+  return {
+    input: added('input'),
+    output: added('output'),
+    cacheRead: added('cached_input'),
+    cacheWrite: added('cache_write_input'),
+  };
+}
+
+function selectedModel({ flag, argv, read }: ProgramSettings): SelectedModel {
+  if (argv.includes('--oss')) return { model: flag ?? 'gpt-oss', provider: 'ollama' };
+  // A profile may select any model. Otherwise the last `--config` wins, and then the top level of the file.
+  const hasProfile = argv.some((word) => /^(?:-p|--profile)\b/.test(word));
+  const lines = [...argv.toReversed(), hasProfile ? '' : read('config.toml').split(/^\s*\[/m, 1)[0]].join('\n');
+  const setting = (key: string): string | undefined =>
+    new RegExp(`^(?:--config=)?${key} *= *["']?([^\\s"']+)`, 'm').exec(lines)?.[1];
+  return { model: flag ?? setting('model'), provider: setting('model_provider') };
 }
 
 function describeAction(line: string): string | null {

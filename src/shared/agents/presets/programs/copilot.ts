@@ -3,7 +3,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { type Fields, object, parse, sum, text } from '../../json-fields.ts';
 import { asObject, asText, type Sink, toolCall } from '../../transcript/formats.ts';
 import { type JournalReader, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
-import type { PresetTraits } from '../traits.ts';
+import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
+import type { CallTally } from '../../cost/call-tally.ts';
 
 export const copilot: PresetTraits = {
   command: ['copilot'],
@@ -30,6 +31,7 @@ export const copilot: PresetTraits = {
   readFlag: undefined,
   stopSignal: undefined,
   journal: 'session-state/{session}*/events.jsonl',
+  selectedModel,
   keys: ['COPILOT_GITHUB_TOKEN', 'COPILOT_PROVIDER_API_KEY', 'COPILOT_PROVIDER_BEARER_TOKEN'],
   providerKeys: undefined,
   variables: [
@@ -76,7 +78,7 @@ export const copilot: PresetTraits = {
   credentials: "set COPILOT_GITHUB_TOKEN; `copilot login` uses the system's credential store, which the sandbox hides on Linux",
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader,
     journalOmitsCalls: false,
     exitsZeroOnError: false,
@@ -115,18 +117,21 @@ function usageParser(state: MutableUsage): (line: string) => void {
   };
 }
 
-/** Sums the usage records, one per model response, written at or after `since`. Their input tokens include cached tokens. */
-function journalReader(since: string): JournalReader {
-  let tokens = 0;
-  return {
-    feed: (line) => {
-      const event = line.includes('"session.usage_record"') ? parse(line) : null;
-      const usage = object(object(event?.data)?.usage);
-      if (event?.type === 'session.usage_record' && (text(event.timestamp) ?? '') >= since)
-        tokens += sum(usage?.inputTokens, usage?.outputTokens) ?? 0;
-    },
-    tokens: () => tokens,
+/** Reads the usage of each response, and of the requests of each compaction. Their input tokens include cached tokens. */
+function journalReader(calls: CallTally, since: string): JournalReader {
+  return (line) => {
+    const event = /"session\.(?:usage_record|compaction_complete)"/.test(line) ? parse(line) : null;
+    const data = object(event?.data);
+    const usage = object(data?.usage ?? data?.compactionTokensUsed);
+    if (usage === null || (text(event?.timestamp) ?? '') < since) return;
+    const { model, inputTokens: input, outputTokens: output, cacheReadTokens: cacheRead, cacheWriteTokens: cacheWrite } = usage;
+    calls.add({ model, input, output, cacheRead, cacheWrite, isTotal: (sum(usage.requestCount) ?? 1) > 1 });
   };
+}
+
+function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
+  const model = flag ?? text(env.COPILOT_MODEL) ?? text(parse(read('settings.json'))?.model);
+  return { model: model === 'auto' ? null : model, baseUrl: env.COPILOT_PROVIDER_BASE_URL };
 }
 
 function describeAction(line: string): string | null {

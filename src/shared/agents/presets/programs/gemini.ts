@@ -5,7 +5,8 @@ import type { AgentError } from '../../provider-errors.ts';
 import type { TranscriptEntry } from '../../transcript/events.ts';
 import { asObject, asText, type Sink, toolCall } from '../../transcript/formats.ts';
 import { type JournalReader, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
-import type { PresetTraits } from '../traits.ts';
+import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
+import type { CallTally, ReportedCall } from '../../cost/call-tally.ts';
 
 export const gemini: PresetTraits = {
   command: ['gemini'],
@@ -27,6 +28,7 @@ export const gemini: PresetTraits = {
   readFlag: undefined,
   stopSignal: undefined,
   journal: 'tmp/*/chats/*{session}*.jsonl',
+  selectedModel,
   keys: ['GEMINI_API_KEY', 'GOOGLE_API_KEY'],
   providerKeys: undefined,
   variables: [
@@ -84,7 +86,7 @@ export const gemini: PresetTraits = {
   credentials: 'run `gemini` once and log in, or set GEMINI_API_KEY',
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader,
     journalOmitsCalls: true, // those that route a request to a model
     exitsZeroOnError: false,
@@ -96,7 +98,6 @@ export const gemini: PresetTraits = {
 };
 
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // for a result printed as one multi-line JSON document
-const SHORT_LINE_MAX = 64 * 1024;
 const LOGIN_EXIT_CODE = 41;
 
 function usageParser(state: MutableUsage): (line: string) => void {
@@ -110,6 +111,8 @@ function usageParser(state: MutableUsage): (line: string) => void {
       tokens: sum(object(object(used)?.tokens)?.total ?? object(used)?.total_tokens),
     }));
     state.tokens = sum(stats?.total_tokens) ?? sum(...models.map(({ tokens }) => tokens)) ?? state.tokens;
+    for (const [model, used] of Object.entries(object(stats?.models) ?? { [state.model ?? '']: stats }))
+      state.calls.add({ ...geminiCall(model, object(object(used)?.tokens ?? used) ?? {}), isTotal: true }, model);
     // Gemini also calls a small model to route requests, so the one with the most tokens is named.
     recordModel(state, models.toSorted((a, b) => (b.tokens ?? 0) - (a.tokens ?? 0))[0]?.name ?? result.model);
     recordMessage(state, result.response);
@@ -142,22 +145,25 @@ function usageParser(state: MutableUsage): (line: string) => void {
   };
 }
 
-/**
- * Reads Gemini's session log. Gemini logs a message again after each of its tool results. The first copy is short and already has
- * the token count, so long lines are skipped.
- */
-function journalReader(since: string): JournalReader {
-  const perMessage = new Map<string, number>();
-  return {
-    feed: (line) => {
-      if (line.length > SHORT_LINE_MAX || !line.includes('"tokens":')) return;
-      const event = parse(line);
-      const used = sum(object(event?.tokens)?.total);
-      if (event?.type === 'gemini' && used !== null && (text(event.timestamp) ?? '') >= since)
-        perMessage.set(text(event.id) ?? '', used);
-    },
-    tokens: () => [...perMessage.values()].reduce((all, n) => all + n, 0),
+/** Reads Gemini's session log, which repeats a message after each of its tool results. */
+function journalReader(calls: CallTally, since: string): JournalReader {
+  return (line) => {
+    const event = line.includes('"tokens":') ? parse(line) : null;
+    const tokens = object(event?.tokens);
+    if (event?.type === 'gemini' && tokens !== null && (text(event.timestamp) ?? '') >= since)
+      calls.add(geminiCall(event.model, tokens), text(event.id));
   };
+}
+
+/** The stream, the document and the log name the counts differently. Only the total includes thoughts, which are billed as output. */
+function geminiCall(model: unknown, used: Fields): ReportedCall {
+  const input = sum(used.input_tokens ?? used.prompt ?? used.input, used.tool) ?? 0;
+  return { model, input, output: (sum(used.total_tokens ?? used.total) ?? 0) - input, cacheRead: used.cached };
+}
+
+function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
+  const model = flag ?? text(env.GEMINI_MODEL) ?? text(object(parse(read('settings.json'))?.model)?.name);
+  return /^(?:auto|pro$|flash)/.test(model ?? '') ? {} : { model }; // Gemini resolves these aliases itself
 }
 
 function exitError(exitCode: number | null, error: AgentError | null, stderr: readonly string[]): AgentError | null {

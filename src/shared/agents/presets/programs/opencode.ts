@@ -30,6 +30,7 @@ export const opencode: PresetTraits = {
   readFlag: undefined,
   stopSignal: undefined,
   journal: undefined,
+  selectedModel: undefined,
   keys: [
     'ANTHROPIC_API_KEY',
     'OPENAI_API_KEY',
@@ -83,7 +84,7 @@ export const opencode: PresetTraits = {
   credentials: "run `opencode auth login`, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader: null,
     journalOmitsCalls: false,
     exitsZeroOnError: true, // in older versions
@@ -106,6 +107,13 @@ function usageParser(state: MutableUsage): (line: string) => void {
       const cache = object(tokens?.cache);
       const used = sum(tokens?.total) ?? sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
       state.tokens = sum(state.tokens, used);
+      const input = sum(tokens?.input, cache?.read, cache?.write);
+      state.calls.add({
+        input,
+        output: sum(tokens?.output, tokens?.reasoning),
+        cacheRead: cache?.read,
+        cacheWrite: cache?.write,
+      });
       if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost)); // 0 means that the model's price is unknown
       state.saidDone = part?.reason === 'stop';
       if (state.saidDone) state.error = null;

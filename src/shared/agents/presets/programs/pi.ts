@@ -26,6 +26,7 @@ export const pi: PresetTraits = {
   readFlag: undefined,
   stopSignal: undefined,
   journal: undefined,
+  selectedModel: undefined,
   keys: [
     'ANTHROPIC_API_KEY',
     'OPENAI_API_KEY',
@@ -82,7 +83,7 @@ export const pi: PresetTraits = {
   credentials: "run `pi` once and use /login, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
   output: {
     usageParser,
-    estimatesCost: false,
+    reportsCostAtEnd: false,
     journalReader: null,
     journalOmitsCalls: false,
     exitsZeroOnError: true,
@@ -100,6 +101,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     const message = event?.type === 'message_end' ? object(event.message) : null;
     const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
     if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
+    const { input, output, cacheRead, cacheWrite, cacheWrite1h: cacheWriteHour } = usage ?? {};
+    const source = { model: message?.model ?? state.model, provider: message?.provider };
+    state.calls.add({ ...source, input: sum(input, cacheRead, cacheWrite), output, cacheRead, cacheWrite, cacheWriteHour });
     const cost = object(usage?.cost)?.total;
     if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 means that the model's price is unknown
     if (message?.role !== 'assistant') return;

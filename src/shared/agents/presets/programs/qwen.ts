@@ -1,8 +1,16 @@
 /** The preset for Qwen Code: how to start it, what it needs, and how to read its output. */
 import { object, parse, sum, text } from '../../json-fields.ts';
-import { leadingStatus, type MutableUsage, recordError, recordMessageParts, recordModel } from '../../usage-state.ts';
-import type { PresetTraits } from '../traits.ts';
+import {
+  leadingStatus,
+  type JournalReader,
+  type MutableUsage,
+  recordError,
+  recordMessageParts,
+  recordModel,
+} from '../../usage-state.ts';
+import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
 import { claude } from './claude.ts';
+import type { CallTally } from '../../cost/call-tally.ts';
 
 export const qwen: PresetTraits = {
   command: ['qwen'],
@@ -27,7 +35,8 @@ export const qwen: PresetTraits = {
   fileFlag: undefined,
   readFlag: undefined,
   stopSignal: undefined,
-  journal: undefined,
+  journal: 'projects/*/chats/{session}*.jsonl',
+  selectedModel,
   keys: ['DASHSCOPE_API_KEY', 'BAILIAN_CODING_PLAN_API_KEY', 'ANTHROPIC_API_KEY', 'OPENAI_API_KEY', 'GEMINI_API_KEY'],
   providerKeys: undefined,
   variables: [
@@ -80,9 +89,9 @@ export const qwen: PresetTraits = {
   credentials: 'run `qwen` once and choose a provider, or set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL',
   output: {
     usageParser,
-    estimatesCost: false,
-    journalReader: null,
-    journalOmitsCalls: false,
+    reportsCostAtEnd: false,
+    journalReader,
+    journalOmitsCalls: true, // it may lag behind the output
     exitsZeroOnError: false,
     exitError: null,
     describeAction: claude.output.describeAction,
@@ -103,6 +112,12 @@ function usageParser(state: MutableUsage): (line: string) => void {
     const message = event.type === 'assistant' ? object(event.message) : null;
     const usage = object(message?.usage);
     if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
+    state.calls.add({
+      model: message?.model,
+      input: usage?.input_tokens,
+      output: usage?.output_tokens,
+      cacheRead: usage?.cache_read_input_tokens,
+    });
     // Qwen also prints provider errors as assistant messages. Skip those, and messages of sub-agents.
     if (
       message !== null &&
@@ -119,4 +134,22 @@ function usageParser(state: MutableUsage): (line: string) => void {
     else if (!state.saidDone)
       recordError(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
   };
+}
+
+/** Reads the session log, which unlike the output also has compaction and the calls of background agents. */
+function journalReader(calls: CallTally, since: string): JournalReader {
+  return (line) => {
+    const event = line.includes('api_response"') ? parse(line) : null;
+    const call = object(object(event?.systemPayload)?.uiEvent);
+    if (call === null || (text(event?.timestamp) ?? '') < since) return;
+    const input = sum(call.input_token_count) ?? 0;
+    // Some providers count thoughts only in the total.
+    const output = Math.max(sum(call.output_token_count) ?? 0, (sum(call.total_token_count) ?? 0) - input);
+    calls.add({ model: call.model, input, output, cacheRead: call.cached_content_token_count });
+  };
+}
+
+function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
+  const model = flag ?? text(object(parse(read('settings.json'))?.model)?.name) ?? text(env.OPENAI_MODEL) ?? env.QWEN_MODEL;
+  return { model, baseUrl: env.OPENAI_BASE_URL };
 }

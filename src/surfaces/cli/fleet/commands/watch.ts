@@ -18,6 +18,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { type EventLog, eventLog } from '../event-log.ts';
 import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
+import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
 /** Events that are not logged, because the ticket status lines are more informative. */
 const UNLOGGED_EVENTS = new Set(['completed', 'waiting', 'cancelled', 'output']);
@@ -86,7 +87,7 @@ async function createWatchFleet(
           'without the full sandbox, agents could read the token',
           'skein doctor; or accept that with --no-sandbox',
         );
-      if (base === undefined) notionalPriceNotes(spec).forEach(onWarning);
+      if (base === undefined) [...priceNotes(spec.agents, process.env), ...notionalPriceNotes(spec)].forEach(onWarning);
       return resolved;
     },
   });
