@@ -75,7 +75,7 @@ const PATTERNS = {
     'test/manual/{check,guides-runs,reputation,run*,task-files}',
     'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,stop-hook}',
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
-    'test/real/{cmake,conflicts,gradle,python-environments,runner-coverage,same-test-file}',
+    'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
     'test/real/{earlier-version,git,land,secrets}',
     'examples/delegation/**',
   ],

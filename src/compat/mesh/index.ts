@@ -3,7 +3,7 @@ export { STRATEGIES as MESH_STRATEGIES } from './strategies.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export type { MeshCommandReply, MeshCommandRequest, MeshTop } from './commands.ts';
 export { escalatedText, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
-export { programsFor } from './programs.ts';
+export { programPriceNotes, programsFor } from './programs.ts';
 export { openMesh } from './open.ts';
 export { AGENT_STATES, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './monitor.ts';
 export type { MeshReport, Moment } from './report.ts';

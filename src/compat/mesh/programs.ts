@@ -30,6 +30,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { withSandboxPaths } from '../../shared/workspace/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
+import { priceNotes } from '../../shared/agents/cost/price-notes.ts';
 
 /** The number of successful jobs whose durations are kept, to estimate how long one takes. */
 const DURATIONS_KEPT = 100;
@@ -241,6 +242,11 @@ export function programsFor(
     programs[capability] = found.agent;
   }
   return { ok: true, value: programs };
+}
+
+/** How the cost limit covers the programs. The remedy after a note's semicolon is in skein.yaml, which a mesh does not read. */
+export function programPriceNotes(programs: Programs, env: Parameters<typeof priceNotes>[1]): string[] {
+  return priceNotes(Object.values(programs), env).map((note) => note.replace(/; .*/, ''));
 }
 
 /** Fillers for the fields of a run's task that have no meaning for a job. `given` marks a task that a person requested. */

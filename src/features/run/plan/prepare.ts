@@ -7,7 +7,7 @@ import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
 import { isUnpriced } from '../../../shared/agents/cost/agent-pricing.ts';
-import { priceNotes, priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
+import { priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {
@@ -30,7 +30,7 @@ import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
-import { notionalPriceNotes } from './notional-prices.ts';
+import { costNotes } from './notional-prices.ts';
 import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
@@ -255,12 +255,11 @@ export async function prepare(
     ...tasks.value.notes,
     ...placed.value.notes,
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
-    ...priceNotes(spec.reviewer === undefined ? userAgents : [...userAgents, spec.reviewer], process.env),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
-    ...notionalPriceNotes(spec),
+    ...costNotes(spec),
     ...hiddenLoginNotes(spec, process.env),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,

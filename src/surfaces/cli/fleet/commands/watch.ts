@@ -4,7 +4,7 @@
  */
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
-import { notionalPriceNotes } from '../../../../features/run/plan/notional-prices.ts';
+import { costNotes } from '../../../../features/run/plan/notional-prices.ts';
 import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/run/config/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
@@ -18,7 +18,6 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { type EventLog, eventLog } from '../event-log.ts';
 import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
-import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
 /** Events that are not logged, because the ticket status lines are more informative. */
 const UNLOGGED_EVENTS = new Set(['completed', 'waiting', 'cancelled', 'output']);
@@ -87,7 +86,7 @@ async function createWatchFleet(
           'without the full sandbox, agents could read the token',
           'skein doctor; or accept that with --no-sandbox',
         );
-      if (base === undefined) [...priceNotes(spec.agents, process.env), ...notionalPriceNotes(spec)].forEach(onWarning);
+      if (base === undefined) costNotes(spec).forEach(onWarning);
       return resolved;
     },
   });

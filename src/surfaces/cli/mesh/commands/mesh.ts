@@ -12,6 +12,7 @@ import {
   meshIsLive,
   type MeshReport,
   openMesh,
+  programPriceNotes,
   programsFor,
   restoreBackup,
   serveMesh,
@@ -285,6 +286,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     surface.stderr.write(
       `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring the path to each`)}\n`,
     );
+    for (const note of programPriceNotes(programs, surface.env)) surface.stderr.write(`note: ${note}\n`);
     const mesh = await openMesh({
       agents,
       hosts,
