@@ -81,9 +81,9 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     ['model:openai-compatible/gpt-5', true],
   ])('stops %s within one answer', async ([agent, isEstimate]) => {
     await using machine = await busyMachine();
-    const result = await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '0.6']);
+    const result = await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '0.7']);
     expectCounted(machine, result);
-    expectStoppedAt(machine, 0.6);
+    expectStoppedAt(machine, 0.7);
     expect(result.code).toBe(3);
     expect(result.cost.isEstimate).toBe(isEstimate);
   });
@@ -91,9 +91,9 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
   it.skipIf(!isAiderInstalled())('stops aider (needs Python) within one answer', async () => {
     await using machine = await busyMachine({ onAnswer: (count) => ({ write: 'a.py', content: `def broken(${count}\n` }) });
     machine.model.tokens = { input: 10_000, cached: 0, output: 30_000 };
-    const result = await skein(machine, ['run', 'tasks.md', '--agent', 'aider', '--max-cost', '0.6']);
+    const result = await skein(machine, ['run', 'tasks.md', '--agent', 'aider', '--max-cost', '0.7']);
     expectCounted(machine, result);
-    expectStoppedAt(machine, 0.6);
+    expectStoppedAt(machine, 0.7);
   });
 
   it.for(['copilot', 'qwen'])('counts the compaction calls of %s', async (agent) => {
@@ -126,23 +126,42 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
   ])('stops %s', async ([, args]) => {
     const settings = `${FILES['skein.yaml']}agents: { script: { command: 'echo b >> a.md', price: 0 } }\n`;
     await using machine = await busyMachine({ files: { 'skein.yaml': settings } });
-    expectCounted(machine, await skein(machine, [...args, '--max-cost', '0.6']));
-    expectStoppedAt(machine, 0.6);
+    expectCounted(machine, await skein(machine, [...args, '--max-cost', '0.7']));
+    expectStoppedAt(machine, 0.7);
   });
 
   it('stops a ticket of watch', async () => {
     await using machine = await busyMachine();
     const stop = new AbortController();
-    const service = machine.run(['sh', '-c', `exec skein watch --agent '${CODEX}' --max-cost 0.6 > ~/log 2>&1`], stop.signal);
+    const service = machine.run(['sh', '-c', `exec skein watch --agent '${CODEX}' --max-cost 0.7 > ~/log 2>&1`], stop.signal);
     try {
       const log = async () => (await machine.run(['cat', `${machine.home}/log`])).stdout;
-      await expect.poll(log, { timeout: 60_000, interval: 500 }).toMatch(/"state":"(?:failed|not-done|gave-up|stuck)/);
+      await expect.poll(log, { timeout: 60_000, interval: 500 }).toContain('"state":"not-done"');
     } finally {
       stop.abort();
       await service;
     }
     expectCounted(machine, await skein(machine, ['status', '1']));
-    expectStoppedAt(machine, 0.6);
+    expectStoppedAt(machine, 0.7);
+  });
+
+  it('knows the price of the default model of Codex', async () => {
+    await using machine = await busyMachine({ onAnswer: () => ({ say: 'Finished.' }) });
+    await machine.run(['sed', '-i', '/^model = /d', `${machine.home}/.codex/config.toml`]);
+    const { cost } = await skein(machine, ['run', 'tasks.md', '--agent', 'codex', '--max-attempts', '1', '--max-cost', '5']);
+    expect(cost).toMatchObject({ isEstimate: true, unknownAttempts: 0 });
+  });
+
+  it('refuses a model without a price under an explicit limit, or stops it once it shows', async () => {
+    await using machine = await busyMachine();
+    const run = (agent) => skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '5']);
+    expect((await run('codex')).code).toBe(2);
+    // Skein does not read a quoted key.
+    await machine.run(['sed', '-i', 's/^model =/"model" =/', `${machine.home}/.codex/config.toml`]);
+    const { exit, notes } = await run('codex');
+    expect(exit).toEqual({ code: 3, why: expect.stringContaining('no price is known') });
+    expect(notes.filter((note) => note.includes('does not cover'))).toHaveLength(1);
+    expect(machine.model.served).toHaveLength(1);
   });
 
   it('charges a flat price, and warns that it is far too low', async () => {

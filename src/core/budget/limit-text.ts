@@ -13,11 +13,13 @@ type LimitedRun = Pick<work.RunSpec, 'run' | 'limits' | 'agents' | 'reviewer'>;
  * A spender other than a run passes its own wording: `all` replaces "the run", and `again` replaces the resume command.
  */
 export function formatExceededLimit(
-  { scope, who, what, used, max, share }: work.Over,
+  { scope, who, what, used, max, share, isUnpriced }: work.Over,
   spec: LimitedRun | string,
   wording?: { readonly all: string; readonly again: string },
 ): string {
   const { all, again } = wording ?? { all: 'the run', again: `skein resume ${typeof spec === 'string' ? spec : spec.run}` };
+  if (isUnpriced === true)
+    return `no price is known for the model of agent ${who}, so a cost limit of ${formatAmount(max, what)} cannot be enforced; declare its price in skein.yaml, and start again`;
   if (share === true)
     return `the agent on task ${who} used ${formatAmount(used, what)}, and the cost limit had ${formatAmount(max, what)} left for it`;
   const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[

@@ -55,9 +55,7 @@ export class LimitStop {
   }
 
   #stopsItself({ cost }: Usage): boolean {
-    return (
-      hasSpentBudget(this.#payload, cost ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null
-    );
+    return hasSpentBudget(this.#payload, cost ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null;
   }
 }
 

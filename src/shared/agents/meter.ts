@@ -14,6 +14,7 @@ import type { Account } from '../../runtime/embedded/exec.ts';
 import { CostPool, type PooledPayload, type RecordedCosts } from './cost-pool.ts';
 import { hasSpentBudget } from './limit-stop.ts';
 import type { Usage } from './usage.ts';
+import { AGENT_FORMATS } from '../../core/protocol/runs/run-options.ts';
 
 /** The meter's handle for one running attempt. */
 export interface MeteredAttempt {
@@ -100,6 +101,7 @@ export class Meter {
         this.#tokens.set(agent, used);
         return (
           pooled.at(cost, saidDone) ??
+          (cost === null && attemptTokens > 0 ? this.#unenforceableLimit(payload.agent, agentLimits) : null) ??
           spentBudget(cost ?? 0) ??
           exceededLimit('attempt', task, 'cost', cost ?? 0, attemptLimits.cost) ??
           exceededLimit('attempt', task, 'tokens', attemptTokens, attemptLimits.tokens) ??
@@ -112,6 +114,13 @@ export class Meter {
         this.#running -= 1;
       },
     };
+  }
+
+  /** The limit under which a run would have refused the agent, had it known that its model has no price. A mesh refuses none. */
+  #unenforceableLimit({ name, usage, attemptPrice }: work.AgentSpec, own: work.Allowance): work.Over | null {
+    const max = this.#limits.costMax ?? this.#limits.day?.max ?? own.cost ?? this.eachAllowance.cost;
+    const needsPrice = this.#run !== 'mesh' && attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never';
+    return needsPrice && max !== undefined ? { scope: 'agent', who: name, what: 'cost', used: 0, max, isUnpriced: true } : null;
   }
 }
 

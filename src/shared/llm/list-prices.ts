@@ -55,6 +55,14 @@ const CLAUDE_RATES: readonly (readonly [model: RegExp, input: number, cacheRead:
 ];
 /** For these models, a prompt of more than `start` tokens multiplies all rates by `factor`. */
 const LONG_PROMPT = { model: /^claude-haiku-[5-9]\b/, start: 100_000, factor: 5 };
+/** The input rates of Codex's models that the library lacks, from the catalogue of pi 1.10.0. */
+const GPT_RATES: ReadonlyMap<string, number> = new Map([
+  ['gpt-6.1-terra', 1],
+  ['gpt-6.2-sol', 2],
+  ['gpt-6.2-astra', 8],
+  ['gpt-6.3-astra', 8],
+]);
+const GPT_LONG_PROMPT_TOKENS = 272_000;
 /** A lookup scans the library's models, so its result is kept, but only for a minute: some prices depend on the time of day. */
 const CACHE = { entriesMax: 1000, ageMsMax: 60_000 };
 
@@ -101,7 +109,7 @@ function makerPrice(model: string): Library.ModelPrice | undefined {
   // Removes what gateways, Bedrock, Vertex AI and Claude Code add to the maker's id.
   const name = model.replace(/^.*(?:\/|\banthropic\.)/, '').replace(/(?:-v\d+:\d+|@\w+)?(?:\[\w+\])?$/, '');
   const [, providerId, prefix = ''] = CLOSED_MODELS.find(([pattern]) => pattern.test(name)) ?? [];
-  return providerId === undefined ? undefined : (lookUp(prefix + name, { providerId }) ?? claudePrice(name));
+  return providerId === undefined ? undefined : (lookUp(prefix + name, { providerId }) ?? claudePrice(name) ?? gptPrice(name));
 }
 
 function claudePrice(model: string): Library.ModelPrice | undefined {
@@ -114,6 +122,21 @@ function claudePrice(model: string): Library.ModelPrice | undefined {
     input_mtok: rate(input),
     output_mtok: rate(input * 5),
     cache_read_mtok: rate(cacheRead),
+    cache_write_mtok: rate(input * 1.25),
+  };
+}
+
+function gptPrice(model: string): Library.ModelPrice | undefined {
+  const input = GPT_RATES.get(model);
+  if (input === undefined) return undefined;
+  const rate = (base: number, factor = 2): Library.ModelPrice[string] => ({
+    base,
+    tiers: [{ start: GPT_LONG_PROMPT_TOKENS, price: base * factor }],
+  });
+  return {
+    input_mtok: rate(input),
+    output_mtok: rate(input * 5, 1.5),
+    cache_read_mtok: rate(input / 20),
     cache_write_mtok: rate(input * 1.25),
   };
 }

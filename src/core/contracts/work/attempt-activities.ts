@@ -24,6 +24,8 @@ export interface Over {
   readonly max: number;
   /** Set if `max` is not a configured limit, but what the cost limits had left when the attempt started. */
   readonly share?: true;
+  /** Set if the limit was not reached, but cannot be enforced, because the agent chose a model without a price. */
+  readonly isUnpriced?: true;
 }
 
 /**

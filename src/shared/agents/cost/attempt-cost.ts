@@ -21,11 +21,9 @@ export function priceUsage(agent: work.AgentSpec, printed: Usage, logged: CallTo
   // The log normally wins, because Codex prints a total that includes earlier attempts of a resumed session.
   const isLogged = logged.tokens > 0 && !journalOmitsCalls;
   const calls = isLogged ? logged : larger(printed.calls, logged);
-  const usage = {
-    ...printed,
-    calls,
-    tokens: isLogged || logged.tokens > (printed.tokens ?? 0) ? sum(logged.tokens) : printed.tokens,
-  };
+  // Claude Code logs the rest of an answer that it has printed already, which must not look like a further answer.
+  const hasMoreTokens = !reportsCostAtEnd && logged.tokens > (printed.tokens ?? 0);
+  const usage = { ...printed, calls, tokens: isLogged || hasMoreTokens ? sum(logged.tokens) : printed.tokens };
   // The cost of a few side requests says nothing about an attempt whose main model has no price.
   const estimate = calls.unpricedTokens * 2 < calls.tokens ? sum(calls.cost) : null;
   if (printed.cost !== null && (estimate === null || !hasOwnTokenPrice(agent))) return usage;
