@@ -91,6 +91,29 @@ c,Change file-c,Aberto,,\n`;
   expect((await running.stop()).code).toBe(0);
 });
 
+test('a start lists the commands and budgets that changed since the last one', async ({ annotate }) => {
+  await annotate('four starts');
+  const shop = repository('- [x] Done\n');
+  const start = async (flags = '') => {
+    const running = shop.start(`exec skein watch --agent script ${flags}`);
+    await running.waitFor(/settings come from/);
+    const lines = jsonLines((await running.stop()).stdout).map(({ message }) => message);
+    return lines.filter((line) => /(last|earlier) start/.test(line));
+  };
+  expect(await start()).toEqual([expect.stringMatching(/no earlier start.*sh agent.sh.*cost-day 20/)]);
+  const changed = shop.read('skein.yaml').replace('sh agent.sh {', 'bash agent.sh {').replace('sh -n', 'bash -n');
+  shop.write({ 'skein.yaml': `${changed}\nlimits: { cost-day: 5000, each: { cost: 2 } }` });
+  expect(await start()).toEqual([
+    'changed since the last start: agents.script.command from "sh agent.sh {prompt}" to "bash agent.sh {prompt}"',
+    'changed since the last start: checks from ["sh -n agent.sh"] to ["bash -n agent.sh"]',
+    'changed since the last start: limits.cost-day from 20 to 5000',
+    'changed since the last start: limits.each.cost from unset to 2',
+  ]);
+  expect(await start('--max-cost 7')).toEqual(['changed since the last start: limits.cost from 5 to 7']);
+  shop.write({ '.skein/watch-start.json': '{' });
+  expect(await start()).toEqual([expect.stringContaining('no earlier start')]);
+});
+
 test('what would fail every ticket is refused at the start', async ({ annotate }) => {
   await annotate('one process for each mistake');
   const file = 'watch: { tickets: tasks.md }';

@@ -11,6 +11,7 @@ import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { BaseSettings } from '../../../../operations/watch/base-settings.ts';
 import { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from '../../../../operations/watch/settings.ts';
 import { openWatchSources, readSteering, removeTokens, type WatchSources } from '../../../../operations/watch/sources.ts';
+import { reportStartChanges } from '../../../../operations/watch/start-changes.ts';
 import { watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { failure, refuse, unwrap } from '../../../../platform/problem.ts';
@@ -69,12 +70,14 @@ async function createWatchFleet(
   const first = await openSources(local.fleet.label);
   // A start that fails prints only its problem, so lines about the settings wait for the fleet.
   const started = Promise.withResolvers<void>();
+  const logSettings = (level: 'info' | 'warn', detail: string): void =>
+    void started.promise.then(() => log({ kind: 'settings', level, detail: prefix + detail }));
   const settings = await BaseSettings.open({
     repository,
     sources: first,
     accepted,
     dailyDefaultUsd: WATCH_DEFAULTS.dailyBudgetUsd / repositoryCount,
-    log: (level, detail) => void started.promise.then(() => log({ kind: 'settings', level, detail: prefix + detail })),
+    log: logSettings,
     resolve: async (file, base) => {
       const resolved = configure(file);
       const { request } = resolved.run;
@@ -91,6 +94,7 @@ async function createWatchFleet(
     },
   });
   first.warnings.forEach(onWarning);
+  void started.promise.then(() => reportStartChanges(home, accepted, settings.current, logSettings));
 
   let reload: () => void;
   let isReloading = false;
