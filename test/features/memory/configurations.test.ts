@@ -83,6 +83,21 @@ describe('a scope of several hosts', () => {
 });
 
 describe('a federation of agents', () => {
+  it.each([
+    ['the configured trust', { trust: { model: 'uniform', trust: 100 } }, undefined, 100],
+    ['its argument before that', { trust: { model: 'uniform', trust: 100 } }, { model: 'uniform', trust: 500 }, 500],
+    ['full trust if none is configured', {}, undefined, 1000],
+  ])('follows %s', async (_, config, trust, confidence) => {
+    const home = temporary('federation');
+    const ann = await open(home, 'one', 'ann', { config });
+    const ben = await open(home, 'two', 'ben');
+    const { id, scope } = await ann.federate('project', [ben.agent], trust);
+    await ben.join(id, ann.identity.address);
+    await ben.learn({ text: 'the cache is warm', scope });
+    await until(() => said(ann, 'the cache is warm'));
+    expect((await ann.recall({ text: 'cache', scopes: [scope] })).found[0].confidence).toBe(confidence);
+  });
+
   it('is found by DNS, believes its members by their reputation, and they share, tell and ask', async ({ annotate }) => {
     await annotate('opens two hosts and a name server');
     const home = temporary('federation');

@@ -6,6 +6,7 @@ import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
+import { warnOnce } from '../../flow/execution/replay-check.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import {
@@ -63,9 +64,16 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   checkOptions<A2aOptions<T>>('a2a', options, { ...ENDPOINT_RULES, text: is.function });
   const base = parseEndpointUrl('a2a', url);
   const label = `the A2A agent at ${describeUrl(base)}`;
+  const hasHeaders = typeof options.headers === 'function' || Object.keys(options.headers ?? {}).length > 0;
+  const checkOrigin = ({ origin }: URL): void => {
+    if (!hasHeaders || origin === base.origin) return;
+    const remedy =
+      'if you do not trust it, remove "headers" and revoke their credentials; otherwise pass the URL of a card on that origin';
+    warnOnce(base, `a2a() sends its headers to another origin, ${origin}, which the card of ${label} names: ${remedy}`);
+  };
   return external(async (data, ctx) => {
     const sdk = await loadSdk();
-    const client = await connect(sdk, base, await buildRequestHeaders(ctx, options), ctx.signal);
+    const client = await connect(sdk, base, await buildRequestHeaders(ctx, options), ctx.signal, checkOrigin);
     const prompt = options.text === undefined ? data : options.text(data as T);
     const remote = new RemoteAgent(sdk, client, label, ctx);
     let content: Content | null = null;
@@ -201,9 +209,16 @@ async function loadSdk(): Promise<Sdk> {
  * Reads the agent card and creates a client, which sends `extraHeaders` with every request. Version 0.3 of the protocol is
  * understood too.
  */
-function connect(sdk: Sdk, base: URL, extraHeaders: Headers, attemptSignal: AbortSignal): Promise<Client> {
+function connect(
+  sdk: Sdk,
+  base: URL,
+  extraHeaders: Headers,
+  attemptSignal: AbortSignal,
+  onRequest: (url: URL) => void,
+): Promise<Client> {
   const fetchImpl: typeof fetch = async (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);
+    onRequest(url);
     const headers = new Headers(init.headers);
     for (const [name, value] of extraHeaders) headers.set(name, value);
     const signal = init.signal ?? attemptSignal;

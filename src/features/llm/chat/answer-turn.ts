@@ -15,6 +15,7 @@ import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts'
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { RejectedTrials } from './rejected-trials.ts';
+import { warnIfShared } from './shared-chats.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
 import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
 import { questionId, writeEarlier } from './turn-stream.ts';
@@ -102,6 +103,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
     stateCtx.setState(withItems(changed, await compaction.forState(changed.map(({ items }) => items))));
     return '';
   }
+  if (chat.group !== true) warnIfShared(ctx, given.chat, state);
   // The application gets the `chat` that was sent, which for a page is the key.
   const message: ChatMessage = name === undefined || sent.messageId !== undefined ? sent : { ...sent, chat: name };
   // The files come first, so that a reader has the whole message when it reaches the text.

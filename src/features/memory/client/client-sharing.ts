@@ -16,12 +16,14 @@ export abstract class SharingMethods extends ReplicationMethods {
   readonly #host: MemoryHost;
   readonly #records: MemoryRecords;
   readonly #requests: MemoryRequests;
+  readonly #defaultTrust: memory.TrustRules;
 
   constructor(identity: MemoryIdentity, agent: string, opened: MemoryParts, requests: MemoryRequests) {
     super(identity, agent, opened, requests);
     this.#host = opened.host;
     this.#records = opened.stored;
     this.#requests = requests;
+    this.#defaultTrust = opened.plan.config?.trust ?? { model: 'uniform', trust: 1000 };
   }
 
   /** The federations that this host knows. */
@@ -29,17 +31,25 @@ export abstract class SharingMethods extends ReplicationMethods {
     return this.#host.ask(memory.MEMORY_ROOM, { ask: 'federations' }) as Promise<readonly FederationView[]>;
   }
 
-  /** Creates a federation that the given agents may join. Returns its id and the scope that its members share. */
+  /**
+   * Creates a federation that the given agents may join. Returns its id and the scope that its members share. `trust` defaults to
+   * `config.trust` if that is set, and otherwise to full trust.
+   */
   async federate(
     name: string,
     agents: readonly string[],
-    trust: memory.TrustRules = { model: 'uniform', trust: 1000 },
+    trust?: memory.TrustRules,
     placing: Placing = {},
   ): Promise<{ readonly id: string; readonly scope: string }> {
     checkArgument('federate', 'agents', agents, is.listOf(is.string));
     checkArgument('federate', 'placing', placing, is.object);
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
-    const { id, scope } = await this.#requests.request(memory.FederateIntent, { name, members, trust, ...placing });
+    const { id, scope } = await this.#requests.request(memory.FederateIntent, {
+      name,
+      members,
+      trust: trust ?? this.#defaultTrust,
+      ...placing,
+    });
     return { id: id!, scope: scope! };
   }
 
@@ -57,11 +67,10 @@ export abstract class SharingMethods extends ReplicationMethods {
     name: string,
     newcomersRead: 'all' | 'later' = 'all',
   ): Promise<{ readonly id: string; readonly scope: string }> {
-    const trust = { model: 'uniform', trust: 1000 } as const;
     const { id, scope } = await this.#requests.request(memory.FederateIntent, {
       name,
       members: [],
-      trust,
+      trust: this.#defaultTrust,
       sealed: newcomersRead,
     });
     return { id: id!, scope: scope! };

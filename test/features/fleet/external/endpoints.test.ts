@@ -5,7 +5,7 @@ import { AgentCard, Message, Task, TaskArtifactUpdateEvent, TaskStatusUpdateEven
 import { AgentEvent, DefaultRequestHandler, InMemoryTaskStore } from '@a2a-js/sdk/server';
 import { jsonRpcHandler, restHandler, UserBuilder } from '@a2a-js/sdk/server/express';
 import express from 'express';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { a2a, http } from '../../../../src/features/fleet/external/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
 import { Ask, eventually, open, scratch } from './fleets.ts';
@@ -80,6 +80,28 @@ it.each([
   });
   const app = await serving(a2a(url));
   expect(await app.call(Ask, { text: '' }).then(JSON.stringify, String)).toContain(outcome);
+});
+
+it.each([
+  ['warns once of headers for another origin', true, { authorization: 'Bearer secret' }, 1],
+  ['warns once of computed headers for another origin', true, () => ({ authorization: 'Bearer secret' }), 1],
+  ['does not warn without headers', true, {}, 0],
+  ["does not warn on the card's origin", false, { authorization: 'Bearer secret' }, 0],
+])('a2a() %s', { timeout: 60_000 }, async (_, isSplit, headers, count) => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const serve = async (request, response) => {
+    const supportedInterfaces = [{ url: `${endpoint}/rpc`, protocolBinding: 'JSONRPC', protocolVersion: '1.0' }];
+    if (request.method === 'GET') return response.end(JSON.stringify({ name: 'test', version: '1', supportedInterfaces }));
+    const { id } = JSON.parse(await readText(request));
+    const message = { messageId: 'm', role: 'ROLE_AGENT', parts: [{ text: 'a' }] };
+    return response.end(JSON.stringify({ jsonrpc: '2.0', id, result: { message } }));
+  };
+  const endpoint = await listen(serve);
+  const app = await serving(a2a(isSplit ? await listen(serve) : endpoint, { headers }));
+  for (const text of ['a', 'b']) await app.call(Ask, { text });
+  expect(warn.mock.calls.filter(([text]) => text.includes(`another origin, ${endpoint},`))).toHaveLength(count);
+  expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
 });
 
 describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", { timeout: 60_000 }, (protocolBinding) => {
