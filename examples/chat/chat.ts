@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { serve } from '@hono/node-server';
 import { tool } from 'ai';
-import { chatAgent, chatHandler, currentStep } from 'skein/ai-sdk';
+import { chatAgent, chatHandler } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { z } from 'zod';
 import { scriptedModel } from './scripted-model.ts';
@@ -21,8 +21,8 @@ const refund = tool({
   inputSchema: z.object({ order: z.string() }),
   needsApproval: true,
   execute: ({ order }) => {
-    // Give this key to your payment service, so that it can drop a call that a crash repeats.
-    console.log(`refunded ${JSON.stringify(order)} with the key ${currentStep().idempotencyKey}`);
+    // One approval runs this once. To have it retried, send currentStep().idempotencyKey to a service that drops duplicates.
+    console.log(`refunded ${JSON.stringify(order)}`);
     return `Order ${order} is refunded.`;
   },
 });

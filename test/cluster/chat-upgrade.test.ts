@@ -5,6 +5,7 @@ import { chatStore } from 'skein/ai-sdk';
 import { describe, expect, it } from 'vitest';
 import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
+import { bankServer, shopSource } from '../features/llm/bank.ts';
 import { lines, site } from '../features/llm/chat-client.ts';
 import { modelServer } from '../features/llm/model-server.ts';
 import { Ask, defineShop } from './chat-shop.ts';
@@ -47,6 +48,46 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     expect([node.output, requests]).toEqual([expect.stringContaining('takes no partitions yet'), []]);
     await removeNode(database, 'shop', 's');
     await until(() => requests.length === 1);
+  });
+
+  /** A node gets an approval for a refund, and is killed once `isDue`. Returns what its successor tells the model. */
+  async function takeOver(bank, { sdk, isReleased, isDue }) {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 5000 });
+    const model = await modelServer();
+    const sdks = join(CHECKOUT, 'test/features/llm/sdks.ts');
+    const file = cluster.write('fleet.ts', shopSource(sdks, sdk, model, bank));
+    const upReleased = () => {
+      const cli = [installRelease(join(cluster.directory, 'old'))];
+      const copy = cluster.write('old/sdks.ts', readFileSync(sdks, 'utf8'));
+      return cluster.up(cluster.write('old/fleet.ts', shopSource(copy, sdk, model, bank)), { cli });
+    };
+    const node = await (isReleased ? upReleased() : cluster.up(file));
+    const approve = ({ home }) =>
+      until(async () => (await cluster.skein(['approve', '--all', '--home', home])).stdout.includes('approval/'));
+    await cluster.skein(['send', 'support', '{"chat":"a","text":"refund A"}', '--home', node.home]);
+    await isDue(node, () => approve(node));
+    await node.kill('SIGKILL');
+    const sent = bank.keys.length;
+    const next = await cluster.up(file);
+    if (sent === 0) await approve(next);
+    await until(() => model.requests.at(-1).messages.at(-1).role === 'tool');
+    return model.requests.at(-1).messages.at(-1).content;
+  }
+
+  it('does not repeat the approved tool that a killed node was running', async () => {
+    const bank = await bankServer(() => {});
+    const isDue = (_, approve) => approve().then(() => until(() => bank.keys.length === 1));
+    expect(await takeOver(bank, { sdk: 1, isDue })).toContain('is unknown');
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it.skipIf(released === undefined).each([
+    ['its approval', (node) => node.waitFor(({ message }) => message.includes('approval/'))],
+    ['a retry', (node, approve) => approve().then(() => node.waitFor(({ event }) => event === 'failed'))],
+  ])('with SKEIN_TEST_RELEASED, sends one request for an approved tool that waited for %s', async (_, isDue) => {
+    const bank = await bankServer((response) => response.writeHead(503, { 'retry-after': '5' }).end());
+    expect(await takeOver(bank, { sdk: 0, isReleased: true, isDue })).toContain('is unknown');
+    expect(bank.keys).toHaveLength(1);
   });
 
   it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, loses and doubles no turn and no tool call', async () => {

@@ -7,6 +7,10 @@ export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs
 const CAUSES_MAX = 5;
 const TRANSIENT_STATUSES = new Set([408, 429]);
 const NETWORK_CODE = /^(?:ECONN|ETIMEDOUT|EPIPE|EAI_AGAIN|ENETUNREACH|EHOSTUNREACH|UND_ERR_(?:SOCKET|\w+_TIMEOUT))/;
+const UNCONNECTED_CODE = /^(?:ECONNREFUSED|EAI_AGAIN|ENOTFOUND|UND_ERR_CONNECT_TIMEOUT)$/;
+const ABORTED = /^(?:TimeoutError|AbortError)$/;
+/** The MCP SDK's codes for a request that got no response, in its versions 2 and 1. */
+const MCP_LOST_CODES: ReadonlySet<unknown> = new Set(['CONNECTION_CLOSED', 'REQUEST_TIMEOUT', -32_000, -32_001]);
 const CONFLICT = 409; // providers use it for a lock timeout, and both SDKs retry it
 const CONNECTION_ERROR = /^APIConnection(?:Timeout)?Error$/; // the classes of the `openai` client
 /** The codes with which providers report an outage inside a response, where there is no HTTP status. */
@@ -50,6 +54,27 @@ export function isToolRetryable(error: unknown): boolean {
   const status = httpStatus(chain);
   if (status !== undefined) return isOutage(status);
   return chain.some(({ code, isRetryable }) => isRetryable === true || NETWORK_CODE.test(String(code)));
+}
+
+/** Whether a tool's error leaves open what the service has done with the request. */
+export function isResponseLost(error: unknown): boolean {
+  const isLost = (cause: Fields): boolean =>
+    isConnectionError(cause) ||
+    ABORTED.test(String(cause.name)) ||
+    MCP_LOST_CODES.has(cause.code) ||
+    // The AI SDK's client has a code or a status whenever the server has answered.
+    (cause.name === 'MCPClientError' && (cause.code ?? cause.statusCode) === undefined);
+  return isToolRetryable(error) || causeChain(error).some(isLost);
+}
+
+/** Whether a request failed before it had a connection. Node aggregates the errors of a host's several addresses. */
+export function hasNotConnected(error: unknown): boolean {
+  const isUnconnected = ({ code, syscall }: Fields): boolean => syscall === 'connect' || UNCONNECTED_CODE.test(String(code));
+  return causeChain(error).some((cause) =>
+    cause instanceof AggregateError && cause.errors.length > 0
+      ? cause.errors.every((each) => causeChain(each).some(isUnconnected))
+      : isUnconnected(cause),
+  );
 }
 
 type Fields = Readonly<Record<string, unknown>>;

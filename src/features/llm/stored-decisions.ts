@@ -124,6 +124,11 @@ export function decisionName(call: ToolCall, tag: string | undefined): string {
   return `authorize ${call.name} #${callKey(call)}${tag === undefined ? '' : ` [call ${tag}]`}`;
 }
 
+/** The marker of a call that the application has approved without asking a person. */
+export function approvalMarker(call: ToolCall): string {
+  return `skein: approved ${call.name.slice(0, 100)} #${callKey(call)}`;
+}
+
 export function defaultReason(tool: string): string {
   return `The tool ${tool} needs approval`;
 }

@@ -11,6 +11,7 @@ import { decodeValue, encodeValue } from '../flow/storage/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
+import { ToolAttempt, UnknownOutcomeError } from './tool-repeats.ts';
 
 /** A stored result with this field holds the changes to the context, or null. Its other fields are `output`, `progress` and `input`. */
 const CHANGES_FIELD = '$skein:context';
@@ -33,6 +34,10 @@ export interface ToolCall {
   readonly isAgent?: boolean;
   /** Whether the tool is gone, or no longer accepts the input. */
   readonly isOutdated?: boolean;
+  /** Whether a person or the application has approved this call, which must then not take effect twice. */
+  readonly isApproved?: boolean;
+  /** Whether the SDK ends its run at the tool's error, so that the model can learn of an unknown outcome only from an output. */
+  readonly isErrorFatal?: boolean;
   /** Default: the tool's name and the call's id. */
   readonly stepName?: string;
   /** Receives the tool's preliminary outputs once they are stored. */
@@ -42,12 +47,13 @@ export interface ToolCall {
 /** Calls a tool. It passes each preliminary output to `progress`. */
 export type RunTool = (signal: AbortSignal | undefined, progress: (output: unknown) => void) => unknown;
 
-type ToolContext = Pick<AgentContext, 'step' | 'message'>;
+type ToolContext = Pick<AgentContext, 'step' | 'message' | 'runtime'>;
 
 const runningTools = new AsyncLocalStorage<{ readonly step: Step; readonly name: string; readonly message: object }>();
 
 /**
- * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.
+ * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call. Reading the
+ * key says that the service drops duplicates, so an approved tool that reads it is retried after an outage or a crash.
  *
  * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
  * @example
@@ -95,7 +101,8 @@ export class ToolSteps {
     show: (output: unknown) => void,
   ): Promise<unknown> {
     const name = toolStepName(call);
-    const attempt = (step: Step): Promise<unknown> => this.#attempt(call, step, callerSignal, run, show);
+    const attempt = (step: Step): Promise<unknown> =>
+      this.#attempt(call, step, callerSignal, this.#guard(call, options ?? {}, step, run), show);
     let stored: unknown;
     try {
       stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options });
@@ -109,6 +116,26 @@ export class ToolSteps {
     this.#restore(call, changes ?? undefined);
     call.onProgress?.((getField(stored, 'progress') as unknown[] | undefined) ?? []);
     return getField(stored, 'output');
+  }
+
+  /** Returns the tool as a function that runs with its step, and only if the call may run again. */
+  #guard(call: ToolCall, options: StepOptions, step: Step, run: RunTool): RunTool {
+    const { name } = call;
+    const { message } = this.#ctx;
+    // A step with its own name is other code, such as a guardrail.
+    if (call.stepName !== undefined) return (...args) => runningTools.run({ step, name, message }, run, ...args);
+    const attempt = new ToolAttempt(this.#ctx, call, options, step);
+    return async (signal, progress) => {
+      try {
+        return await attempt.run(() => runningTools.run({ step: attempt.step, name, message }, run, signal, progress));
+      } catch (error) {
+        if (!(error instanceof UnknownOutcomeError) || step.signal.aborted) throw error;
+        const problem = `the outcome of the approved tool ${name} in message ${message.id} is unknown, and it is not repeated`;
+        process.emitWarning(`${problem}: check whether it took effect`, 'SkeinWarning');
+        if (call.isErrorFatal !== true || signal?.aborted === true) throw error;
+        return error.message;
+      }
+    };
   }
 
   async #attempt(
@@ -149,8 +176,7 @@ export class ToolSteps {
     step.signal.addEventListener('abort', abandon);
     let output: unknown;
     try {
-      const running = { step, name, message: this.#ctx.message };
-      output = toStorable(await runningTools.run(running, run, combineSignals(step.signal, callerSignal), noteProgress));
+      output = toStorable(await run(combineSignals(step.signal, callerSignal), noteProgress));
     } catch (error) {
       if (error instanceof InvalidOptionError && isFinal(error)) refuseInToolStep(name, error.message);
       const isRetryable = callerSignal?.aborted !== true && isToolRetryable(error);

@@ -18,14 +18,18 @@ const POLICY = '@approval("a manager decides") forbid (principal, action == Acti
 const RETRIES = { backoff: { initialMs: 100, maxMs: 100 } };
 const OPTIONS = { modelStep: RETRIES };
 
-/** While `failures` is positive, a POST fails in the given way. */
+/** While `failures` is positive, a POST fails in the given way. With `losesAnswer`, a refund does so after its effect. */
 async function mcpServer(fail) {
   const state = { failures: 0, refunds: 0, clients: 0 };
+  let lastPost;
   const handler = createMcpHandler(() => {
     const server = new McpServer({ name: 'shop', version: '1.0.0' });
-    server.registerTool('refund', { inputSchema: z.object({ order: z.string() }) }, () => ({
-      content: [{ type: 'text', text: `refund ${++state.refunds}` }],
-    }));
+    server.registerTool('refund', { inputSchema: z.object({ order: z.string() }) }, () => {
+      state.refunds += 1;
+      if (!state.losesAnswer) return { content: [{ type: 'text', text: `refund ${state.refunds}` }] };
+      fail(lastPost);
+      return new Promise(() => {});
+    });
     return server;
   });
   const listener = getRequestListener((request) => handler.fetch(request), { overrideGlobalObjects: false });
@@ -33,6 +37,7 @@ async function mcpServer(fail) {
     (request, response) =>
       void (request.method === 'POST' && state.failures-- > 0 ? fail(response) : listener(request, response)),
   );
+  http.on('request', (request, response) => (lastPost = request.method === 'POST' ? response : lastPost));
   await once(http.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => http.close().closeAllConnections());
   return Object.assign(state, { url: `http://127.0.0.1:${http.address().port}/mcp` });
@@ -77,14 +82,14 @@ const OUTAGES = {
   'drops connections': (response) => response.destroy(),
 };
 
-async function approvedDuring(outage, failures, name) {
+async function approvedDuring(outage, failures, name, losesAnswer = false) {
   const mcp = await mcpServer(OUTAGES[outage]);
   const support = await AGENTS[name]((await modelServer()).url, mcp);
   const app = await opened(fleet({ name: 'shop', agents: [support], policy: POLICY }));
   const { id } = await app.send(support.contract, { chat: 'a', text: 'refund A' });
   await eventually(() => app.approvals()).toHaveLength(1);
   await eventually(async () => (await app.describe(id)).state).not.toBe('running');
-  mcp.failures = failures;
+  Object.assign(mcp, { failures, losesAnswer });
   await app.approve((await app.approvals())[0].id);
   return { app, id, mcp };
 }
@@ -96,6 +101,12 @@ describe.each(Object.keys(OUTAGES))('an MCP server that %s at the approval', (ou
     expect(mcp).toMatchObject({ refunds: 1, clients: 0 });
     expect(mcp.failures).toBeLessThan(0);
   });
+});
+
+it.each(Object.keys(AGENTS).slice(0, 3))('an approved MCP tool whose answer is lost runs once, with %s', async (name) => {
+  const { app, id, mcp } = await approvedDuring('drops connections', 0, name, true);
+  expect(await app.result(id)).toContain('The outcome of the tool refund is unknown');
+  expect(mcp.refunds).toBe(1);
 });
 
 it('an MCP server that stays down leaves a dead letter, whose retry needs no new approval', async () => {

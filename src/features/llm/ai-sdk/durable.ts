@@ -5,6 +5,7 @@
 import { isDeepStrictEqual, types } from 'node:util';
 import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is, type Json } from '../../../core/kernel/index.ts';
+import { hasMarker } from '../../flow/execution/run-hooks.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { runningStep } from '../../flow/operations/step-runner.ts';
 import { claimContext, isReference } from '../context-changes.ts';
@@ -16,7 +17,7 @@ import {
   type ToolCall,
   warnOnce,
 } from '../durable-calls.ts';
-import { defaultReason, notRun } from '../stored-decisions.ts';
+import { approvalMarker, defaultReason, notRun } from '../stored-decisions.ts';
 import { enclosingTool } from '../tool-step.ts';
 import { approvedInput, ChangedTools, type ToolSettings } from './changed-tools.ts';
 import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
@@ -58,6 +59,7 @@ interface ExecuteOptions {
 /** A tool call that the approval hook has allowed. */
 interface AllowedCall {
   readonly contexts: object;
+  readonly isApproved: boolean;
   /** The input that its approver saw. */
   readonly approved: Json | undefined;
   /** Why it must not run, unless its result is stored. */
@@ -204,7 +206,8 @@ function durableSettings(
         if (!verdict.allowed) throw new Error(verdict.reason);
         approved ??= verdict.approved?.input;
       }
-      return await calls.tool(call, callerSignal, async (abortSignal, progress) => {
+      const isApproved = approved !== undefined || (allowed?.isApproved ?? Boolean(tool.needsApproval));
+      return await calls.tool({ ...call, isApproved }, callerSignal, async (abortSignal, progress) => {
         if (refusal !== undefined) throw new Error(refusal);
         const checked = approved === undefined ? input : await approvedInput(name, tool, input, approved);
         return await finalOutput(execute.call(tool, checked, { ...given, abortSignal }), progress);
@@ -238,7 +241,8 @@ function durableSettings(
       let refusal = changed.findRefusal(input);
       let stored = calls.decisions.find(call);
       const isDecided = stored?.isPreceded === false || refusal !== undefined;
-      const need = isDecided ? {} : toNeed(name, await evaluateAppApproval(appApproval, query));
+      const status = isDecided ? undefined : await evaluateAppApproval(appApproval, query);
+      const need = toNeed(name, status);
       if (need.denial === undefined) {
         stored ??= calls.decisions.find(call, need.approval) ?? calls.decisions.findNext(name);
         // The earlier run has found the call invalid, and has told the model so.
@@ -249,7 +253,11 @@ function durableSettings(
       if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
       // An approval that was given under release 0.4.0 has only the hash of its input.
       if (stored?.isUnverified === true && stored.wasAsked && verdict.approved === undefined) refusal ??= notRun(name, 'changed');
-      const allowed = { contexts: findContexts(query), approved: verdict.approved?.input, refusal };
+      // A replay does not ask the application again, so its own approval is stored.
+      const isGranted = (typeof status === 'object' ? status.type : status) === 'approved';
+      if (isGranted) ctx.patched(approvalMarker(call));
+      const isApproved = isGranted || stored?.wasAsked === true || hasMarker(ctx, approvalMarker(call));
+      const allowed = { contexts: findContexts(query), isApproved, approved: verdict.approved?.input, refusal };
       authorized.set(id + name, allowed);
       if (isReference(input)) authorizedInputs.set(input, allowed);
       return 'not-applicable';

@@ -17,8 +17,9 @@ import { hasRefusedOperation, runningStep } from '../../flow/operations/step-run
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';
+import { UnknownOutcomeError } from '../tool-repeats.ts';
 import { refuseInToolStep } from '../tool-step.ts';
-import { hasUnknownField, invokeStored, isStandIn, standInsFor, unknownFieldMarker } from './changed-tools.ts';
+import { hasUnknownField, invokeStored, isStandIn, standInsFor, TOOL_FAILED, unknownFieldMarker } from './changed-tools.ts';
 import { askGuardrail, guardrailStep } from './guardrails.ts';
 import type { HookChanges } from './hooks.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
@@ -54,8 +55,8 @@ export class DurableTools {
   readonly #asked = new Set<string>();
   /** Outputs that may become the run's answer, and wait for the agent's output guardrails. */
   readonly #held: (() => void)[] = [];
-  /** The id of each authorized shell call, by its action, which is all that the shell gets. */
-  readonly #shellCalls = new WeakMap<object, string>();
+  /** Each authorized shell call, by its action, which is all that the shell gets. */
+  readonly #shellCalls = new WeakMap<object, { readonly id: string; readonly isApproved: boolean }>();
   #unaskedShellCalls = 0;
 
   constructor(scope: RunScope, hooks: HookChanges) {
@@ -164,12 +165,12 @@ export class DurableTools {
       const verdict = await this.#authorize({ id, name, input: action }, needsApproval && own?.approve !== true);
       this.#open.delete(id);
       if (!verdict.allowed) return { approve: false, reason: verdict.reason };
-      this.#shellCalls.set(action, id);
+      this.#shellCalls.set(action, { id, isApproved: needsApproval || verdict.approved !== undefined });
       return { approve: true };
     };
     const run: Shell['run'] = async (input) => {
-      const authorizedId = this.#shellCalls.get(input);
-      const call = { id: authorizedId ?? `${name}-${++this.#unaskedShellCalls}`, name, input, context };
+      const { id: authorizedId, isApproved = true } = this.#shellCalls.get(input) ?? {};
+      const call = { id: authorizedId ?? `${name}-${++this.#unaskedShellCalls}`, name, input, context, isApproved };
       await this.#hooks.settled();
       // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
       const verdict = authorizedId === undefined ? await calls.authorize(call, {}) : undefined;
@@ -213,8 +214,8 @@ export class DurableTools {
     const pending = this.#hooks.settled();
     if (pending !== undefined) await pending;
     // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
-    const verdict =
-      this.#open.get(id)?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input) }, false));
+    const open = this.#open.get(id);
+    const verdict = open?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input) }, false));
     const isStored = this.#open.get(id)?.isStored === true;
     this.#open.delete(id);
     if (!verdict.allowed) return verdict.reason;
@@ -226,6 +227,8 @@ export class DurableTools {
       isWithheld: true,
       isAgent: isAgentTool(tool),
       isOutdated: isStandIn(tool),
+      isApproved: open?.needsApproval !== false || verdict.approved !== undefined,
+      isErrorFatal: true,
     };
     try {
       return await this.#callsFor(id).tool(call, details?.signal, async (signal) => {
@@ -234,10 +237,12 @@ export class DurableTools {
         const own = copyWith(details ?? {}, signal ? { signal } : {});
         const invoke = (): Promise<unknown> => invokeFunctionTool({ tool, runContext, input, details: own });
         try {
-          return await this.#scope.withNestedRuns(
+          const output = await this.#scope.withNestedRuns(
             isStored ? () => invokeStored(tool, own, invoke) : invoke,
             call.isAgent ? tool.name : undefined,
           );
+          if (call.isApproved && runningStep() !== undefined) throwHiddenFailure(tool, output);
+          return output;
         } finally {
           failIfRefused(tool.name);
         }
@@ -251,6 +256,12 @@ export class DurableTools {
   #callsFor(id: string): DurableCalls {
     return this.#asked.has(id) ? this.#scope.outerCalls : this.#scope.calls;
   }
+}
+
+/** By default the SDK hides a tool's error, and tells the model to try again, although the call may have taken effect. */
+function throwHiddenFailure({ name, timeoutMs }: FunctionTool, output: unknown): void {
+  if (output === TOOL_FAILED) throw new UnknownOutcomeError(name, 'it ended with an error');
+  if (output === `Tool '${name}' timed out after ${timeoutMs}ms.`) throw new UnknownOutcomeError(name, 'it timed out');
 }
 
 /** Ends the message if the tool has tried to use `ctx` in its step. The SDK would only pass that error to the model. */

@@ -1,0 +1,216 @@
+// One approval has one effect, as counted by the service that the tool calls.
+import { join } from 'node:path';
+import { chatAgent, currentStep } from 'skein/ai-sdk';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { scratchProject } from '../../manual/examples.ts';
+import { newHome, opened, up } from '../fleet/running-fleets.ts';
+import { bankServer, shopSource } from './bank.ts';
+import { eventually } from './chat-client.ts';
+import { modelServer } from './model-server.ts';
+import { aiModel, QUICK, SDKS } from './sdks.ts';
+
+const Ask = defineContract('ask', Type.String(), { result: Type.String() });
+const POLICY = '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
+const UNKNOWN = 'The outcome of the tool refund is unknown';
+const drop = (response) => response.destroy();
+const hang = () => {};
+const succeed = (response) => response.end('refunded');
+
+async function post({ url }, init = {}) {
+  const response = await fetch(url, { method: 'POST', ...init });
+  if (!response.ok) throw Object.assign(new Error(`status ${response.status}`), { status: response.status });
+  return response.text();
+}
+
+function warnings(pattern) {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.filter(([text]) => pattern.test(text));
+}
+
+async function approve(app) {
+  await eventually(() => app.approvals()).toHaveLength(1);
+  await app.approve((await app.approvals())[0].id);
+}
+
+/** Sends a message to a handler with the tool. `after` gets the model's answer. */
+async function start(sdk, tool, { policy, after = (text) => text, ...options } = {}) {
+  const { url } = await modelServer();
+  const tools = { refund: { needsApproval: policy === undefined, errorFunction: null, ...tool } };
+  const desk = agent('desk', { offers: [Ask], maxAttempts: 2, ...QUICK }, async (prompt, ctx) =>
+    after(await sdk.ask(ctx, url, tools, prompt, options)),
+  );
+  const app = await opened(fleet({ name: 'shop', agents: [desk], policy }));
+  const { id } = await app.send(Ask, 'refund A');
+  return { app, result: () => app.result(id) };
+}
+
+async function approvedAnswer(...args) {
+  const { app, result } = await start(...args);
+  await approve(app);
+  return result();
+}
+
+describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
+  it.each([
+    ['a dropped connection', drop, {}],
+    ['a 503', (response) => response.writeHead(503).end(), {}],
+    ["its step's timeout", hang, { toolSteps: { refund: { timeoutMs: 1000 } } }],
+    ['a dropped connection, if a policy has asked', drop, { policy: POLICY }],
+  ])('runs once after %s, and the model and the operator are told', async (_, fail, options) => {
+    const told = warnings(/approved tool refund .* is unknown/);
+    const bank = await bankServer(fail);
+    expect(await approvedAnswer(sdk, { execute: () => post(bank) }, options)).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+    expect(told()).toHaveLength(1);
+  });
+
+  it("runs once after its request's own timeout", async () => {
+    const timeout = new AbortController();
+    const bank = await bankServer(() => timeout.abort(new DOMException('too slow', 'TimeoutError')));
+    expect(await approvedAnswer(sdk, { execute: () => post(bank, { signal: timeout.signal }) })).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it("runs once in a chat, with the SDK's default handling of errors", async () => {
+    const bank = await bankServer(drop);
+    const support = sdk.chatAgent((await modelServer()).url, { refund: { needsApproval: true, execute: () => post(bank) } });
+    const app = await opened(fleet({ name: 'shop', agents: [support] }));
+    const answer = app.forUser('ada').call(support.contract, { chat: 'a', text: 'refund A' });
+    await approve(app);
+    expect(await answer).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('runs once through the retries of its message and of the dead letter', async () => {
+    const bank = await bankServer(drop);
+    const answers = [];
+    const after = (text) => (answers.push(text) < 3 ? Promise.reject(new Error('a bug')) : text);
+    const { app, result } = await start(sdk, { execute: () => post(bank) }, { after });
+    await approve(app);
+    await expect(result()).rejects.toThrow('a bug');
+    await app.retry((await app.deadLetters())[0].key);
+    await eventually(() => answers[2] ?? '').toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('runs once if its result could not be stored and the dead letter is retried', async () => {
+    const bank = await bankServer(succeed);
+    const circular = {};
+    circular.self = circular;
+    let answer = '';
+    const after = (text) => (answer = text);
+    const { app, result } = await start(sdk, { execute: () => post(bank).then(() => circular) }, { after });
+    await approve(app);
+    await expect(result()).rejects.toThrow('refund');
+    await app.retry((await app.deadLetters())[0].key);
+    await eventually(() => answer).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('is retried with the key that it reads', async () => {
+    const bank = await bankServer(drop);
+    const execute = () => post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
+    expect(await approvedAnswer(sdk, { execute })).toContain('refunded');
+    expect(bank.keys).toEqual([expect.any(String), bank.keys[0]]);
+  });
+
+  it('is retried with explicit retry options', async () => {
+    const bank = await bankServer(drop);
+    expect(await approvedAnswer(sdk, { execute: () => post(bank) }, { toolSteps: { refund: QUICK } })).toContain('refunded');
+    expect(bank.keys).toHaveLength(2);
+  });
+
+  it('is retried only until it has connected', async () => {
+    let bank = await bankServer(drop);
+    bank.close();
+    const execute = async () => {
+      if (currentStep().attempt === 2) bank = await bankServer(drop, bank.port);
+      return post(bank);
+    };
+    expect(await approvedAnswer(sdk, { execute })).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('runs once if only its second request is refused a connection', async () => {
+    const bank = await bankServer(succeed);
+    const mail = await bankServer(succeed);
+    mail.close();
+    expect(await approvedAnswer(sdk, { execute: () => post(bank).then(() => post(mail)) })).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it.for([
+    ['SIGKILL', 'A', UNKNOWN, 1],
+    ['SIGTERM', 'A', UNKNOWN, 1],
+    ['SIGTERM', 'keyed', 'refunded', 2],
+  ])('is repeated after %s only with a key (order %s)', async ([signal, order, answer, requests], { annotate }) => {
+    await annotate('starts a fleet twice');
+    const bank = await bankServer(hang);
+    const model = await modelServer();
+    const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), model, bank);
+    const project = scratchProject({ files: { 'fleet.ts': source } });
+    const running = await up(project, 'fleet.ts --drain-seconds 1');
+    await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
+    await eventually(() => project.run('skein approve --all').then(() => bank.keys)).toHaveLength(1);
+    await running.stop(signal);
+    await up(project, 'fleet.ts');
+    await eventually(() => model.requests.at(-1).messages.at(-1).content).toContain(answer);
+    expect(bank.keys).toEqual(Array(requests).fill(bank.keys[0]));
+  });
+});
+
+describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, () => {
+  it('has an unknown outcome after its own time limit', async () => {
+    const bank = await bankServer(hang);
+    expect(await approvedAnswer(SDKS[1], { execute: () => post(bank), timeoutMs: 1000 })).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('runs again when the dead letter of a refused request is retried', async () => {
+    const bank = await bankServer((response) => response.writeHead(401).end());
+    const { app, result } = await start(SDKS[1], { execute: () => post(bank) });
+    await approve(app);
+    await expect(result()).rejects.toThrow('status 401');
+    await app.retry((await app.deadLetters())[0].key);
+    await eventually(() => bank.keys).toHaveLength(2);
+  });
+});
+
+it('a call that toolApproval approves by itself runs once, also after waiting for another call', async () => {
+  const bank = await bankServer(drop);
+  const calls = ['small', 'large'].map((order) => ['refund', { order }]);
+  const { url, requests } = await modelServer((_, number) => (number === 1 ? { calls } : { text: 'Done.' }));
+  const refund = { inputSchema: z.object({ order: z.string() }), execute: ({ order }) => order === 'small' && post(bank) };
+  const toolApproval = { refund: ({ order }) => (order === 'small' ? 'approved' : 'user-approval') };
+  const support = chatAgent('support', { model: aiModel(url), tools: { refund }, toolApproval });
+  const shop = fleet({ name: 'shop', agents: [support] });
+  const home = newHome();
+  const first = await opened(shop, { home });
+  const { id } = await first.send(support.contract, { chat: 'a', text: 'both' });
+  await eventually(() => first.approvals()).toHaveLength(1);
+  await first.close();
+  const app = await opened(shop, { home });
+  await approve(app);
+  await app.result(id);
+  expect(JSON.stringify(requests[1])).toContain(UNKNOWN);
+  expect(bank.keys).toHaveLength(1);
+});
+
+it.for(SDKS)('another tool of $name keeps its retries, with one warning unless it reads its key', async (sdk, { annotate }) => {
+  await annotate('waits for the default backoff');
+  const warned = warnings(/tool refund is retried without an idempotency key/);
+  for (const isKeyed of [true, false]) {
+    const banks = [await bankServer(drop), await bankServer(drop)];
+    const execute = async () => {
+      const headers = isKeyed ? { 'idempotency-key': currentStep().idempotencyKey } : {};
+      await post(banks[0], { headers });
+      return post(banks[1], { headers });
+    };
+    expect(await (await start(sdk, { needsApproval: false, execute })).result()).toContain('refunded');
+    expect(banks[0].keys).toHaveLength(3);
+    expect(warned()).toHaveLength(isKeyed ? 0 : 1);
+  }
+});
