@@ -46,6 +46,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^hosts\/[0-9a-f]{12}\/mesh-history-1\.json$/], // statistics of the last day
   ['soft', /^runs\/\d+\/cache\//], // derived from the run's store and from git
   ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
+  ['soft', /^watch-start\.json$/], // without it, the next start lists all its settings
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host
   ['soft', MEMBER_COMMITS], // only the ids of later commits matter, and a restore keeps the local ones
   [
