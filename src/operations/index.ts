@@ -67,6 +67,7 @@ export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from
 export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { openWatchSources, readSteering, removeTokens, type WatchSources } from './watch/sources.ts';
+export { reportStartChanges } from './watch/start-changes.ts';
 export { BaseSettings } from './watch/base-settings.ts';
 export { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from './watch/settings.ts';
 export { watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
