@@ -25,9 +25,9 @@ export function defaultAllowances(costMax: number | null): Required<Pick<work.Li
   };
 }
 
-/** Returns the limits that `after` raises or removes, compared with `before`. */
+/** Returns the limits that `after` raises or removes, compared with `before`. The daily budget is not the run's own limit. */
 export function raisedLimits(before: work.Limits, after: work.Limits): readonly RaisedLimit[] {
-  const flattenLimits = ({ each, all, agents = [], ...plain }: work.Limits): [string, number | null][] => [
+  const flattenLimits = ({ each, all, agents = [], day: _day, ...plain }: work.Limits): [string, number | null][] => [
     ...Object.entries(plain).flatMap(([what, max]): [string, number | null][] => (typeof max === 'boolean' ? [] : [[what, max]])),
     ...Object.entries(each ?? {}).map(([what, max]): [string, number] => [`each.${what}`, max]),
     // `costMax` replaces the default `all.cost`, so both are compared under one name.

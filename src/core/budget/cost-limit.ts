@@ -18,6 +18,11 @@ export function isCostLimitExplicit({ costMax, day }: CostLimits): boolean {
   return costMax !== null || day !== undefined;
 }
 
+/** The limit to show beside a run's cost, or null if the user set none. */
+export function shownCostLimit(limits: work.Limits): number | null {
+  return limits.shownCostMax ?? (isCostLimitExplicit(limits) ? costLimit(limits) : null);
+}
+
 function smallest(first: number | null, second: number | undefined): number | null {
   return second === undefined ? first : Math.min(first ?? second, second);
 }

@@ -1,6 +1,6 @@
 /** Usage limits and loop detection for agents. Deterministic. */
 export { LoopDetector } from './loop.ts';
-export { formatExceededLimit, formatProgramLimit } from './limit-text.ts';
+export { reachedCostLimits, suggestedUsd, formatExceededLimit, formatProgramLimit } from './limit-text.ts';
 export {
   allot,
   type TaskUsage,
@@ -9,6 +9,8 @@ export {
   agentNamed,
   type Allotment,
   sum,
-  findExhaustedTime, type Purpose} from './allowance.ts';
-export { runningDraws, spendingCap, drawId, type CostBalance, costBalances, type Draw} from './draws.ts';
-export { costLimit, isCostLimitExplicit } from './cost-limit.ts';
+  findExhaustedTime,
+  type Purpose,
+} from './allowance.ts';
+export { runningDraws, spendingCap, drawId, type CostBalance, costBalances, type Draw } from './draws.ts';
+export { runCostLimit, shownCostLimit, costLimit, isCostLimitExplicit } from './cost-limit.ts';

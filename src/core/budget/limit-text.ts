@@ -50,9 +50,11 @@ export interface ReachedCostLimits {
 
 /**
  * Says which cost limits stopped a run that has cost `spent`: the lower one, and also the other if it has no room for an attempt.
+ * `highestCost` is that of the most expensive attempt so far.
  */
-export function reachedCostLimits({ limits, agents, reviewer }: LimitedRun, spent: number): ReachedCostLimits {
-  const needed = spent + Math.max(1, ...agents.map(({ attemptPrice }) => attemptPrice ?? 0)) + (reviewer?.attemptPrice ?? 0);
+export function reachedCostLimits({ limits, agents, reviewer }: LimitedRun, spent: number, highestCost = 0): ReachedCostLimits {
+  const needed =
+    spent + Math.max(1, highestCost, ...agents.map(({ attemptPrice }) => attemptPrice ?? 0)) + (reviewer?.attemptPrice ?? 0);
   const isReached = (ceiling: number): boolean => ceiling === costLimit(limits) || ceiling < needed;
   const { day } = limits;
   const own = runCostLimit(limits);
@@ -65,7 +67,7 @@ export function reachedCostLimits({ limits, agents, reviewer }: LimitedRun, spen
     names.push(`the daily budget of ${formatAmount(day.max, 'cost')}`);
     flags.push(`--max-cost-day ${suggestedUsd(day.max, needed - day.ceiling)}`);
   }
-  return { isOwn, isDaily, names: names.join(' and '), flags: flags.join(' ') };
+  return { isOwn, isDaily, names: names.join(' and ') || 'the cost limit', flags: flags.join(' ') };
 }
 
 /** A higher cost limit, in whole USD: twice `max`, plus the `shortfall` for the next attempt if doubling would not cover it. */

@@ -1,5 +1,6 @@
 /** Runs: coding agents work on tasks in parallel, and only changes that pass the checks land. */
 export type {
+  DailyBudgetOptions,
   RunView,
   Prepared,
   RunCost,
@@ -80,7 +81,14 @@ export { type LiveOptions, openLiveRun, RunIsLive } from './live-run.ts';
 export { Machines } from './agents/remote/remote-workers.ts';
 export type { keepSpending, noteFork, readRunSpending } from './history/spending.ts';
 export { attemptsInOrder, agentModels, progressOf, runCost, runGauges, runningUsage, withRunningLanes } from './projection.ts';
-export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './plan/daily-budget.ts';
+export {
+  recordRunSpending,
+  isFree,
+  type DailyBudgetStore,
+  rememberSpent,
+  reserveDailyBudget,
+  spentBy,
+} from './plan/daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
 export { requestLiveDiff } from './workspace/live-diff.ts';
 export { planId } from './plan/plan-id.ts';
@@ -179,3 +187,4 @@ export {
   readTaskChange,
   type TaskChange,
 } from './history/task-change.ts';
+export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './cost-limits.ts';

@@ -291,6 +291,10 @@ export interface RunRequest {
   readonly costMax: number | null;
   /** Cost limit of all runs of this repository within 24 hours, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;
+  /** @internal As in `DailyBudgetOptions`. */
+  readonly costDayFrom?: DailyBudgetOptions['costDayFrom'];
+  /** Stored with the run, like `--fail-on`, for the exit codes of the commands that continue it. */
+  readonly failOn?: 'open' | 'none';
   /** Limits on tokens, memory, processes and files, as with `--limit`. */
   readonly allowances?: Allowances;
   /**
@@ -492,8 +496,10 @@ export interface ReplyOptions extends TaskEditOptions {
   readonly attempt?: number;
   /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
   readonly costMax?: number | null;
-  /** If the run has to be resumed: the daily budget in millionths of a USD. */
+  /** If the run has to be resumed: its daily budget from now on, in millionths of a USD. Default: unchanged. */
   readonly costDayMax?: number | null;
+  /** @internal As in `DailyBudgetOptions`. */
+  readonly costDayFrom?: DailyBudgetOptions['costDayFrom'];
 }
 
 /** The result of `Runs.reply`. */
@@ -578,8 +584,10 @@ export interface AddedTasks {
 export interface ResolveOptions {
   /** If true, the task's agent resolves the conflict, which costs money within the run's limits. Default: false. */
   readonly resolve?: boolean;
-  /** The daily budget for resolving conflicts, in millionths of a USD. Default: none. */
+  /** The daily budget for resolving conflicts, in millionths of a USD. Default: the run's. */
   readonly costDayMax?: number | null;
+  /** @internal As in `DailyBudgetOptions`. */
+  readonly costDayFrom?: DailyBudgetOptions['costDayFrom'];
   /** Called with a message when the resolution of a conflict starts. */
   readonly onResolve?: (message: string) => void;
 }
@@ -725,6 +733,8 @@ export type TaskPullRequest = PullRequest & {
 };
 
 export interface ResumeOptions {
+  /** Replaces the run's `failOn`. Default: unchanged. */
+  readonly failOn?: 'open' | 'none' | undefined;
   /** As in `RunRequest`. */
   readonly machines?: readonly string[];
   readonly listen?: number | null;
@@ -747,14 +757,23 @@ export interface StartOptions {
   readonly listen?: number | null;
 }
 
+/** The daily budget that a caller gives to a session. */
+export interface DailyBudgetOptions {
+  readonly costDayMax?: number | null | undefined;
+  /** Its source, unless that is a flag or an argument. It decides whether the run's stored budget takes precedence. */
+  readonly costDayFrom?: 'environment' | 'skein.yaml' | undefined;
+}
+
 /** New limits for a run that is resumed. The fields have the units of those in `RunRequest`. */
 export interface ResumeLimits {
   readonly agentsMax: number | null;
   readonly attemptsMax: number | null;
   readonly wallTimeMs: number | null;
   readonly costMax: number | null;
-  /** As in `RunRequest`. */
+  /** The daily budget from now on. Default: unchanged. */
   readonly costDayMax?: number | null;
+  /** @internal As in `DailyBudgetOptions`. */
+  readonly costDayFrom?: DailyBudgetOptions['costDayFrom'];
   readonly allowances?: Allowances;
   /** @internal As in `MergeOptions`. */
   readonly shownCostMax?: number | undefined;

@@ -75,6 +75,7 @@ import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { MISSING_LEDGER_TEXT, verifyAllLedgers } from '../ledger/verify-all.ts';
 import { type Lock, lockFile } from '../../runtime/embedded/file-lock.ts';
+import { findHaltCopy } from '../../runtime/embedded/halt/copy.ts';
 
 const LOCK = 'restoring.db';
 const PLAN = 'restoring.plan';
@@ -269,6 +270,11 @@ async function finishLocked(site: BackupSite): Promise<void> {
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(staging, home);
     await syncPath(top);
+  }
+  if (isCommitted) {
+    // The restored halts replace the earlier ones in the copy too, which opening the record writes.
+    findHaltCopy(home)?.remove();
+    if (existsSync(join(home, 'halt.db'))) new HaltRegister({ path: join(home, 'halt.db') }).close();
   }
   if (isCommitted && hasGit) await setOwnRefs(io, top, new Map([[RESTORING_REF, null]]));
   for (const name of [LOCK, RESTORE_MARKER, PLAN]) rmSync(join(home, name), { force: true });

@@ -22,6 +22,7 @@ export interface RunSession {
   start(limits: {
     readonly costMax: number;
     readonly costDayMax: number | null;
+    readonly costDayFrom: 'skein.yaml';
     readonly shownCostMax?: number;
   }): Promise<LiveRun | null>;
   /** True if it begins with a git merge, which costs nothing. */
@@ -182,7 +183,9 @@ async function startRun(
   const hasReply = lastReply !== undefined && isPerson(lastReply.by);
   const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp, hasReply, continues }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
-  const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
+  const prepared = orFail(
+    await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, costDayFrom: 'skein.yaml', rerun: true }),
+  );
   await call.save(state, notes);
   call.signal.throwIfAborted();
   const kept = call.workplace.supervisor === undefined ? {} : { keepsDecisions: true as const };

@@ -96,7 +96,8 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const attachments = isFree ? [] : (call.request.attachments ?? []);
     if (currentRun !== null) markSupervised(call, currentRun.run);
     const ended = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
-      const live = await session.start({ ...limits, costDayMax });
+      // Each session has the fleet's present daily budget, also if that has been removed since the run started.
+      const live = await session.start({ ...limits, costDayMax, costDayFrom: 'skein.yaml' });
       return live === null ? null : followSession(call, live, isFree, provider);
     });
     if (ended === null) return null;

@@ -8,6 +8,7 @@ import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { roundsOfEarlierRuns } from './stored-work.ts';
 import { newState, type TaskState, totalCost } from './task-state.ts';
+import { costLimit } from '../../features/run/cost-limits.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
@@ -73,7 +74,7 @@ export function buildVerdict(
   if (state === 'held')
     return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
   const limit =
-    run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(run.spec.limits.costMax ?? 0)} is spent` : '';
+    run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(costLimit(run.spec.limits) ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
   const message = [...reasons].join('; ') || `the run has stopped: ${run.reason}`;
   return { ...common, state: 'not-done', message, ...(limit === '' ? {} : { isOverBudget: true }) };

@@ -10,6 +10,7 @@ import type { Runs } from '../repo/index.ts';
 import { resumeTerms } from '../resume-terms.ts';
 import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
+import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 
 /** The scopes that are suggested as halt targets: the mesh, runs, named fleets and their non-system agents. */
 const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
@@ -77,7 +78,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
     .filter((one) => scope === 'global' || one.scopes.includes(scope))
     // If a process's name, with a slash for its space, is one of its scopes, show that scope as its name.
     .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));
-  const report = existsSync(join(home, 'halt.db')) ? unwrap(await halts.operators(null)) : null;
+  const report = hasHaltRecord(join(home, 'halt.db')) ? unwrap(await halts.operators(null)) : null;
   return {
     cluster: false,
     participants: names.toSorted().map((name) => ({ name, live: true })),

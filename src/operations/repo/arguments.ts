@@ -55,12 +55,14 @@ const runRequest: OptionRule = (value, name) => {
     readonly base?: unknown;
     readonly rerun?: unknown;
     readonly forge?: unknown;
+    readonly failOn?: unknown;
   };
   return (
     is.object(value, name) ??
     is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ??
     base(given.base, `${name}.base`) ??
     is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
+    failOn(given.failOn, `${name}.failOn`) ??
     resolveOptions({ forge: given.forge }, name)
   );
 };
@@ -74,6 +76,10 @@ const agentChoice: OptionRule = (value, name) => {
   return is.object(value, name) ?? textError ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
+const costDayFrom = is.oneOf('environment', 'skein.yaml');
+const failOn = is.optional(is.oneOf('open', 'none'));
+const resumeOptions: OptionRule = (value, name) =>
+  options(value, name) ?? failOn((value as { failOn?: unknown } | undefined)?.failOn, `${name}.failOn`);
 const resolveOptions = is.shape({
   resolve: is.boolean,
   costDayMax: micros,
@@ -133,7 +139,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   draft: { request: is.object, options: draftOptions },
   check: { options: is.optional(checkOptions) },
   start: { prepared: is.object, options },
-  resume: { run, limits: is.object, options },
+  resume: { run, limits: is.object, options: resumeOptions },
   metrics: { run },
   read: { run },
   verify: { run, options },
@@ -165,6 +171,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
         attempt: is.integer(1),
         costMax: is.nullable(is.integer(0)),
         costDayMax: is.nullable(count),
+        costDayFrom,
       }),
     ),
   },
@@ -181,6 +188,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
         costMax: micros,
         shownCostMax: is.integer(0),
         costDayMax: micros,
+        costDayFrom,
       }),
     ),
   },

@@ -9,7 +9,8 @@ import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/
 import { haltScopes } from '../../features/run/halt-scopes.ts';
 import type { RunRequest } from '../../features/run/types.ts';
 import type { Site } from './run-records.ts';
-import { prepareRun, withinDailyBudget } from './run-start.ts';
+import { prepareRun } from './run-start.ts';
+import { withinDailyBudget } from './daily-share.ts';
 
 const DRAFT_TIME_MS = 10 * 60_000;
 const TASK = 'Split a specification into tasks for coding agents (id: plan)';
@@ -37,11 +38,11 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   const wallTimeMs = request.wallTimeMs ?? DRAFT_TIME_MS;
   const prepared = await prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [TASK], goals: [], machines: [] });
   if (!prepared.ok) return prepared;
-  const { spec: planned, costDayMax, notes } = prepared.value;
+  const { spec: planned, notes } = prepared.value;
   const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
   const run = `${DRAFT_PREFIX}${randomBytes(4).toString('hex')}`;
-  const limits = await withinDailyBudget(site, run, planned, 0, costDayMax);
+  const limits = await withinDailyBudget(site, run, planned, 0, {});
   if (!limits.ok) return limits;
   const draft = await draftWithAgent({
     ...hooks,

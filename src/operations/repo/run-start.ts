@@ -9,12 +9,11 @@ import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../shared/workspace/repository/open.ts';
 import { checkUserIdentity } from '../../shared/workspace/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
-import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';
 import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
-import { isFree, type DailyBudgetStore, reserveDailyBudget, spentBy } from '../../features/run/plan/daily-budget.ts';
+import { spentBy } from '../../features/run/plan/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
 import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
@@ -39,9 +38,10 @@ import type {
   RunView,
   StartOptions,
 } from '../../features/run/types.ts';
-import { type Site, runAccess, storedRun, runsWithStore, allRunAgents, alreadyRunningProblem } from './run-records.ts';
+import { type Site, runAccess, storedRun, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
 import { startOnce } from './start-once.ts';
+import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
 const RUNS_KEPT = 20;
@@ -80,18 +80,25 @@ async function allocateAndOpen(
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');
   const policy = activePolicyReference(site.repository);
   const branch = `refs/heads/skein/${run}`;
-  const limits = await withinDailyBudget(site, run, prepared.spec, 0, prepared.costDayMax);
+  const daily = { costDayMax: prepared.costDayMax, costDayFrom: prepared.spec.limits.day?.from };
+  const limits = await withinDailyBudget(site, run, prepared.spec, 0, daily);
   if (!limits.ok) {
     await remoteMachines.value?.close();
     await dropRun(site, run, { force: false, isUnused: true });
     return limits;
   }
+  const sessionFlags = [
+    ...(remoteMachines.value === null ? [] : ['--on']),
+    ...(listen === null ? [] : ['--listen']),
+    ...(record ? ['--record'] : []),
+  ];
   const spec: work.RunSpec = {
     ...prepared.spec,
     agents,
     limits: withRemoteSlots(limits.value, remoteMachines.value),
     run,
     branch,
+    ...(sessionFlags.length === 0 ? {} : { sessionFlags }),
     ...(policy === null ? {} : { policy }),
     ...(by === '' ? {} : { startedBy: await resolvePersonName(site.repository, by) }),
     ...(id === undefined ? {} : { request: { id, plan: planId(prepared) } }),
@@ -133,7 +140,7 @@ export async function resumeRun(
   site: Site,
   run: string,
   changed: ResumeLimits,
-  { listen = null, key = null, machines = [], by = '' }: ResumeOptions = {},
+  { listen = null, key = null, machines = [], by = '', failOn }: ResumeOptions = {},
   message?: work.Reply,
   only: string | undefined = message?.merge?.pick && message.task,
 ): Promise<Outcome<LiveRun>> {
@@ -148,9 +155,12 @@ export async function resumeRun(
   if (identity?.ok === false) return identity;
   const { limits: before, passEnv } = view.run.spec;
   const limits = changedLimits(before, changed);
-  const refused = raisedLimits(before, limits).length > 0 ? await site.halts.refusalToRaise(run, key) : null;
+  const isRaised = raisedLimits(before, limits).length > 0;
+  const refused = isRaised ? await site.halts.refusalToRaise(run, key) : null;
   if (refused !== null) return { ok: false, problem: refused };
-  const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
+  // A refusal stores neither a message nor new limits, so the command that brought them must be repeated.
+  const again = message === undefined && !isRaised ? `skein resume ${run}` : undefined;
+  const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed, again);
   if (!budgetedLimits.ok) return budgetedLimits;
   // A standing is an agent's reputation from the other runs of this repository.
   const standings = await loadStandings(site, view.run.spec.agents, view);
@@ -166,6 +176,7 @@ export async function resumeRun(
       kind: 'resume',
       limits: sessionLimits,
       standings,
+      ...(failOn === undefined ? {} : { failOn }),
       ...(message === undefined ? {} : { reply: message }),
       ...(only === undefined ? {} : { only }),
       ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
@@ -191,7 +202,7 @@ export async function decideReview(site: Site, run: string, decision: ReviewDeci
 
   const { resolveApproved } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
   const { catchProblem } = await import('../../features/run/delivery/reply-to-task.ts');
-  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null, costDayMax: decision.costDayMax ?? null };
+  const limits = costLimitsOnly(decision);
   const resume = (): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, { by: decision.by }, undefined, decision.task);
   return catchProblem(() => resolveApproved({ ...runAccess(site, run), resume }, decided.value, decision));
 }
@@ -204,8 +215,7 @@ export async function reply(
   options: ReplyOptions,
 ): Promise<Outcome<Replied>> {
   const { replyToTask } = await import('../../features/run/delivery/reply-to-task.ts');
-  const { costMax = null, costDayMax = null } = options;
-  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
+  const limits = costLimitsOnly(options);
   const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
   return replyToTask({ ...site, ...runAccess(site, run), resume }, run, task, text, options);
 }
@@ -217,12 +227,12 @@ export async function merge(site: Site, run: string, commit: string, options: Me
 
 export async function resolver(site: Site, run: string, options: ResolveOptions): Promise<Resolver> {
   const { createConflictResolver } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
-  return createConflictResolver(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
+  return createConflictResolver(mergeSite(site, run, options), run, options);
 }
 
 /** Returns what a merge needs: functions that read the run, and that resume it with a message under the given cost limits. */
-function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null, shownCostMax }: MergeOptions): ReplySite {
-  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax, shownCostMax };
+function mergeSite(site: Site, run: string, options: MergeOptions): ReplySite {
+  const limits = costLimitsOnly(options);
   return { ...site, ...runAccess(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
 }
 
@@ -250,7 +260,9 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
   const { openLiveRun, RunIsLive } = await import('../../features/run/live-run.ts');
   const { CannotStart } = await import('../../platform/open-host.ts');
   try {
-    return { ok: true, value: await openLiveRun({ ...options, memory: site.memory }) };
+    const live = await openLiveRun({ ...options, memory: site.memory });
+    const maySpend = ['start', 'resume', 'review'].includes(options.beginning.kind);
+    return { ok: true, value: maySpend ? withRecordedSpending(site, live) : live };
   } catch (error) {
     await options.machines?.close();
     if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {
@@ -280,32 +292,9 @@ async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord
   return found.exitCode === 0 ? { tipTree: found.stdout.toString().trim() } : {};
 }
 
-/**
- * Reserves the run's share of the daily budget `dailyMax`, and returns the limits with `costMax` lowered to fit that share.
- * `spent` is what the run has cost so far. Without a daily budget, or if the agents cost nothing, the limits are unchanged.
- */
-export async function withinDailyBudget(
-  site: Site,
-  run: string,
-  { limits, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
-  spent: number,
-  dailyMax: number | null | undefined,
-): Promise<Outcome<work.Limits>> {
-  const agents = allRunAgents(spec);
-  if (dailyMax === null || dailyMax === undefined || isFree(agents)) return { ok: true, value: limits };
-  const runs = async (): Promise<Awaited<ReturnType<DailyBudgetStore['runs']>>> => {
-    const stored = await Promise.all(
-      (await runsWithStore(site)).map(async (each) => [each, await storedRun(site, each)] as const),
-    );
-    return stored.flatMap(([each, found]) =>
-      found.ok ? { run: each, view: found.value.view, isLive: found.value.reading.owner !== null } : [],
-    );
-  };
-  const amount = limits.costMax === null ? null : Math.max(0, limits.costMax - spent);
-  const cheapestAttempt = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
-  const share = await reserveDailyBudget({ path: site.places.money, runs }, { run, amount, least: cheapestAttempt }, dailyMax);
-  if (share.ok) return { ok: true, value: { ...limits, costMax: spent + share.value } };
-  return { ok: false, problem: { ...share.problem, details: [...share.problem.details, ...notionalPriceNotes(spec)] } };
+/** The limits of a session that changes at most the run's cost limits. */
+function costLimitsOnly({ costMax = null, costDayMax = null, costDayFrom, shownCostMax }: MergeOptions): ResumeLimits {
+  return { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax, costDayFrom, shownCostMax };
 }
 
 /** Applies the limits that a resume overrides. A null in `changed` keeps the previous value. */
@@ -319,6 +308,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
     attemptsMax: changed.attemptsMax ?? before.attemptsMax,
     wallTime: changed.wallTimeMs ?? before.wallTime,
     costMax,
+    ...(before.day === undefined ? {} : { day: before.day }),
     ...(changed.shownCostMax === undefined ? {} : { shownCostMax: changed.shownCostMax }),
     ...mergeAllowances(before, changed.allowances ?? NO_ALLOWANCES, costMax),
   };

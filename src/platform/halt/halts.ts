@@ -31,6 +31,7 @@ import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-hal
 import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
+import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 
 const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
 const POLL_MS = 10;
@@ -181,11 +182,11 @@ export class Halts {
     return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
-  /** Like `list`, but creates and writes nothing. A missing record means that there are no halts. */
+  /** Like `list`, but creates no new record. Without a record or a copy to restore it from, there are no halts. */
   listReadOnly(): Outcome<readonly HaltRow[]> {
     const path = this.#places.haltRecord;
     if (isHaltPending(path)) return { ok: true, value: [PENDING_ROW] };
-    if (!existsSync(path)) return { ok: true, value: [] };
+    if (!hasHaltRecord(path)) return { ok: true, value: [] };
     let register: HaltRegister | null = null;
     try {
       register = new HaltRegister({ path, readOnly: true });

@@ -235,3 +235,5 @@ export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search/search-tables.ts
 export type { createProxyAgent, followProxyVariables } from './proxy/clients.ts';
 export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
 export type { escaped } from './store/large-values.ts';
+export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
+export { createGitStateDirectory, gitDirectories } from './git-state.ts';

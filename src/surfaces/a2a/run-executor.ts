@@ -248,7 +248,7 @@ export class RunExecutor implements AgentExecutor {
   /** Continues an existing run: waits while it is live, then reads its result or resumes it. */
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
-    // A run stores its own limits, but not the daily budget, so that flag is passed again on a resume.
+    // The server may have been restarted with another daily budget, which then replaces the run's.
     const dailyLimitFlags = flags.filter((flag) => flag.startsWith('--max-cost-day='));
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {

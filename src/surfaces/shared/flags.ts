@@ -116,10 +116,15 @@ export const ACCESS: Flags = {
 export const FAIL_ON: Flags = {
   'fail-on': {
     type: 'string',
-    value: 'open',
-    choices: ['open'],
-    help: 'Also exit with 1 if a check still fails or a task that Skein found is left open',
+    value: 'WHAT',
+    choices: ['open', 'none'],
+    help: 'With `open`, also exit with 1 if a check still fails or a task that Skein found is left open. A run keeps this setting; `none` overrides it',
   },
+};
+
+/** For the commands other than `resume` that may start an agent of an existing run. */
+export const DAILY_BUDGET: Flags = {
+  'max-cost-day': { type: 'string', value: 'USD', help: 'New daily budget, if the run has to be resumed', default: "the run's" },
 };
 
 /** For every command that asks for confirmation before it relaxes a restriction, such as a halt or a limit. */

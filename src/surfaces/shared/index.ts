@@ -31,6 +31,7 @@ export {
 } from './surface.ts';
 export { type Call, Calls, cliArguments, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
 export {
+  DAILY_BUDGET,
   ACCESS,
   CHECK_SETTINGS,
   HOME,
@@ -109,6 +110,7 @@ export { resolveHome, locationFromFlags, openState, isHomeNamed } from './home.t
 export { contractShortName, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
 export {
+  failOnOpenText,
   iso,
   liftCommand,
   formatHalt,

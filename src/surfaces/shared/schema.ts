@@ -307,6 +307,7 @@ const LimitsInForce = Type.Object(
     attemptsMax: Count,
     wallTimeMs: described('Time limit of one session. 31536000000 (365 days) stands for no limit.', Count),
     costMax: described('Budget in millionths of a USD; null if none was set.', orNull(Count)),
+    costDayMax: described("Budget of all the repository's runs per 24 hours, in millionths of a USD.", Type.Optional(Count)),
     each: described('Limits for each attempt. Memory is in bytes.', Type.Optional(Type.Object(amounts, closed))),
     all: described('Limits for all processes of the run together.', Type.Optional(Type.Object(amounts, closed))),
     agents: described(

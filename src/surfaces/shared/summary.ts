@@ -22,6 +22,7 @@ import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
+import { shownCostLimit, reachedCostLimits } from '../../features/run/cost-limits.ts';
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
@@ -30,7 +31,7 @@ const FAILURE_MAX = 1000; // characters of an agent's error; the run keeps the f
 export interface SummaryContext {
   readonly versions: RunSummary['versions'];
   readonly now: number;
-  /** Set by `--fail-on open`: also exit with 1 if a check still fails, or if a task that Skein found is left open. */
+  /** Whether `--fail-on open` applies to a run that has stored no such setting. */
   readonly failOnOpen: boolean;
   /** The agent programs that are installed on the PATH, but that the run does not use. */
   readonly agentsFound: Prepared['agentsFound'];
@@ -88,7 +89,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     cost: {
       currency: 'USD',
       ...costFields(runCost(view)),
-      cap: spec.limits.shownCostMax ?? spec.limits.costMax,
+      cap: shownCostLimit(spec.limits),
     },
     used: usageByAgent(view),
     alerts: (run.alerts ?? []).map(({ labels: _labels, at, ...alert }) => ({ ...alert, at: iso(at) })),
@@ -141,7 +142,7 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
-    return { code: 3, why: run.reason === 'budget' ? costLimitText(run) : timeLimitText(run) };
+    return { code: 3, why: run.reason === 'budget' ? costLimitText(view) : timeLimitText(run) };
   if (run.phase === 'stopped' && run.reason === 'limit')
     return { code: 3, why: withDetail(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
@@ -181,15 +182,9 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   if (unfinished.length > 0) return { code: 1, why: notDoneText(unfinished) };
   if (run.phase === 'stopped')
     return { code: 1, why: withDetail(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
-  if (context.failOnOpen) {
-    // A task that Skein found and no agent attempted is only a suggestion, unless it is for a failing check (the goal `red`).
-    const isSuggestion = ({ spec, attempts }: work.TaskRecord): boolean =>
-      !spec.given && spec.goal !== null && spec.goal !== 'red' && attempts.length === 0;
-    const open = tasks.filter((task) => task.state !== 'landed' && !isSuggestion(task)).map((task) => task.spec.id);
-    const bad = tasks.length > 0 ? [] : (run.baseline?.verdicts ?? []).filter((verdict) => verdict.status !== 'green');
-    const left = [...open, ...bad.map((verdict) => verdict.check)];
-    if (left.length > 0) return { code: 1, why: `not done or failing (--fail-on open): ${left.join(', ')}` };
-  }
+  const failsOnOpen = run.spec.failOn === undefined ? context.failOnOpen : run.spec.failOn === 'open';
+  const leftOpen = failsOnOpen ? failOnOpenText(view) : null;
+  if (leftOpen !== null) return { code: 1, why: leftOpen };
   const skipped = run.spec.skipped?.length ?? 0;
   if (tasks.some((task) => task.spec.given))
     return { code: 0, why: skipped === 0 ? 'all tasks landed' : `all remaining tasks landed; ${skipped} skipped` };
@@ -214,6 +209,18 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   return { code: 0, why: bad ? 'no task was given; use --fail-on open to exit 1 for failing checks' : 'no task was given' };
 }
 
+/** Names what `--fail-on open` objects to: found tasks that are left open, and checks that fail on the run's branch. */
+export function failOnOpenText({ run, tasks }: RunView): string | null {
+  // A task that Skein found and no agent attempted is only a suggestion, unless it is for a failing check (the goal `red`).
+  const isSuggestion = ({ spec, attempts }: work.TaskRecord): boolean =>
+    spec.goal !== null && spec.goal !== 'red' && attempts.length === 0;
+  const open = tasks.filter((task) => !task.spec.given && task.state !== 'landed' && !isSuggestion(task));
+  const failing =
+    run.tipBaseline?.failing ?? (run.baseline?.verdicts ?? []).flatMap(({ status, check }) => (status === 'green' ? [] : check));
+  const left = [...open.map((task) => task.spec.id), ...failing];
+  return left.length === 0 ? null : `not done or failing (--fail-on open): ${left.join(', ')}`;
+}
+
 function notDoneText(tasks: readonly work.TaskRecord[]): string {
   return `${tasks.length} ${tasks.length === 1 ? 'task is' : 'tasks are'} not done: ${tasks.map(({ spec }) => spec.id).join(', ')}`;
 }
@@ -226,14 +233,12 @@ function quotaText({ run }: RunView): string {
   return `${run.detail}; ${usageLimitText(usageLimitDocument(limit))}, which is after the time limit; run ${resume} then, or wait with ${resume} --max-minutes none --yes`;
 }
 
-/** Explains a stop at the cost limit, and suggests resuming with twice the limit. */
-function costLimitText(run: work.RunRecord): string {
-  const { costMax } = run.spec.limits;
-  const more =
-    costMax === null
-      ? ''
-      : `; continue with skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes`;
-  return [withDetail(run, 'stopped by the cost limit'), ...notionalPriceNotes(run.spec)].join('; ') + more;
+/** Explains a stop at the run's cost limit or the daily budget, and suggests resuming with a higher one. */
+function costLimitText({ run, tasks }: RunView): string {
+  const highestCost = tasks.flatMap(({ attempts }) => attempts).reduce((most, { cost }) => Math.max(most, cost ?? 0), 0);
+  const { names, flags } = reachedCostLimits(run.spec, run.spent, highestCost);
+  const more = flags === '' ? [] : [`continue with skein resume ${run.spec.run} ${flags} --yes`];
+  return [withDetail(run, `stopped by ${names}`), ...notionalPriceNotes(run.spec), ...more].join('; ');
 }
 
 /**
@@ -279,7 +284,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
     limits: limitsDocument(spec.limits),
     attemptsLeast: plan.attempts?.least ?? spec.tasks.length,
     attemptsMost: maxAttemptCount(prepared),
-    costCap: spec.limits.costMax ?? 'unknown',
+    costCap: shownCostLimit(spec.limits) ?? 'unknown',
     tasks: plan.tasks.map((task) => ({
       id: task.id,
       title: task.title,
@@ -327,8 +332,8 @@ export function commandLine(argv: readonly string[]): string {
 
 function limitsDocument(limits: work.Limits): RunSummary['limits'] {
   // Report only the limits that the user set. `agentsShared` and `agentsElsewhere` are internal to scheduling.
-  const { wallTime, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
-  return { ...rest, wallTimeMs: wallTime };
+  const { wallTime, day, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
+  return { ...rest, ...(day === undefined ? {} : { costDayMax: day.max }), wallTimeMs: wallTime };
 }
 
 /**

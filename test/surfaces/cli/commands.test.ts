@@ -302,7 +302,7 @@ describe('mistakes', () => {
     [['run', '--max-agents', '0'], 'skein: --max-agents is "0", which is not a whole number from 1 to 1024'],
     [['runs', 'shwo'], 'skein: skein runs has no subcommand "shwo"; did you mean show?'],
     [['status', 'latest'], 'skein: "latest" is not a run number, such as 12'],
-    [['run', '--fail-on', 'red'], 'skein: --fail-on accepts only "open", not "red"'],
+    [['run', '--fail-on', 'red'], 'skein: --fail-on accepts only "open" or "none", not "red"'],
   ])('%j is exit 2 with the nearest word and what to do', async (args, first) => {
     const { code, out, err } = await skein(args, plain).done;
     expect([code, out, err.split('\n')[0]]).toEqual([2, '', first]);

@@ -55,7 +55,7 @@ async function inShell(shell, options, program, args) {
 describe('shell completion', () => {
   test('completes commands, flags and values in bash', async () => {
     // Bash splits at "=" before it calls the function, and falls back to files when the function offers nothing.
-    const cases = [...CASES, ['skein run --allow = lock', 'lock-file'], ['skein run --fail-on =', 'open']];
+    const cases = [...CASES, ['skein run --allow = lock', 'lock-file'], ['skein run --fail-on =', 'open none']];
     const program = `source ~/script
       complete -p skein
       for line; do

@@ -305,9 +305,18 @@ export const Limits = Type.Object(
     shownCostMax: Type.Optional(Count),
     /**
      * The daily budget `max`, which all runs of the repository share. `ceiling` is derived for each session: the run's total cost
-     * at which that budget is used up. With `configured`, the budget came from skein.yaml, and follows changes of that file.
+     * at which that budget is used up. `from` is the budget's source, unless that was a flag or an argument.
      */
-    day: Type.Optional(Type.Object({ max: Count, ceiling: Count, configured: Type.Optional(Type.Literal(true)) }, closed)),
+    day: Type.Optional(
+      Type.Object(
+        {
+          max: Count,
+          ceiling: Count,
+          from: Type.Optional(Type.Union([Type.Literal('environment'), Type.Literal('skein.yaml')])),
+        },
+        closed,
+      ),
+    ),
     /** Limits for each attempt. */
     each: Type.Optional(Allowance),
     /**

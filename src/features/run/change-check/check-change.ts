@@ -24,6 +24,7 @@ import { repositoryAt, withRepository } from '../../../shared/workspace/reposito
 import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';
 import { openReportCache } from './report-cache.ts';
 import type { CheckJob, CheckReport } from './types.ts';
+import { hasHaltRecord } from '../../../runtime/embedded/halt/copy.ts';
 
 /** The prefix of the random names that 0.4.0 gave its checks, whose directories may remain. */
 const OLD_RUN_PREFIX = 'check-';
@@ -102,7 +103,7 @@ function claimRunName({ home }: Places): { readonly run: string; readonly lock: 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */
 function haltReader(places: Places): () => Promise<Problem | null> {
   const halts = new Halts(places);
-  return async () => (existsSync(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal([]) : null);
+  return async () => (hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal([]) : null);
 }
 
 /** Resolves with the first halt, or with null once `signal` aborts. */

@@ -6,6 +6,7 @@ export { checkLimitTargets, parseAmount } from './limits.ts';
 export type { Overrides } from './overrides.ts';
 export { parseSkeinText, skeinFile } from './read.ts';
 export {
+  dailyBudgetOptions,
   definedAgents,
   parseReadingOptions,
   buildRunRequest,

@@ -33,6 +33,8 @@ export interface Settings {
   readonly allowances: Allowances;
   /** Whether to exit with 1 also if a check still fails, or if a task that Skein found is left open. */
   readonly failOnOpen: boolean;
+  /** That setting as it was given, if it was. */
+  readonly failOn?: 'open' | 'none';
 }
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -54,7 +56,7 @@ const LIMIT = {
   wallTimeMs: { flag: 'max-minutes', whole: false, min: 0.01, max: 7 * 24 * 60, scale: 60_000 },
   costMax: { flag: 'max-cost', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
   costDayMax: { flag: 'max-cost-day', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
-} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances' | 'shownCostMax'>, Limit>;
+} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances' | 'shownCostMax' | 'costDayFrom'>, Limit>;
 
 /**
  * Resolves the limits from flags, environment and file. A limit that is not set stays null, and gets its default when the run is
@@ -97,7 +99,8 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
   if (!allowances.ok) return allowances;
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
-  if (!['', 'open'].includes(failOn)) return usage(`--fail-on accepts only "open", not "${failOn}"`, '--fail-on open');
+  if (failOn !== '' && failOn !== 'open' && failOn !== 'none')
+    return usage(`--fail-on accepts only "open" or "none", not "${failOn}"`, '--fail-on open');
   return {
     ok: true,
     value: {
@@ -108,8 +111,15 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       costDayMax: costDayMax.value,
       allowances: allowances.value,
       failOnOpen: failOn === 'open',
+      ...(failOn === '' ? {} : { failOn }),
     },
   };
+}
+
+/** The daily budget of these settings, with its source. If none is set, that is what skein.yaml says. */
+export function dailyBudgetOptions({ costDayMax: { value, from } }: Settings): Pick<RunRequest, 'costDayMax' | 'costDayFrom'> {
+  if (from === 'flag') return { costDayMax: value };
+  return { costDayMax: value, costDayFrom: from === 'environment' ? from : 'skein.yaml' };
 }
 
 function example(limit: Limit): string {
@@ -192,7 +202,8 @@ export function buildRunRequest(
       attemptsMax: settings.attemptsMax.value,
       wallTimeMs: settings.wallTimeMs.value,
       costMax: settings.costMax.value,
-      costDayMax: settings.costDayMax.value,
+      ...(settings.costDayMax.value === null ? { costDayMax: null } : dailyBudgetOptions(settings)),
+      ...(settings.failOn === undefined ? {} : { failOn: settings.failOn }),
       allowances: settings.allowances,
       machines: flags.all('on'),
       passEnv: [...new Set(passEnv)],

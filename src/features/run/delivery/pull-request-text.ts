@@ -10,6 +10,7 @@ import { defuseClosing, inlineProse } from '../verdict/core/markdown-prose.ts';
 import { escapeMarkdown, oneLine, shortened } from '../verdict/core/markdown-text.ts';
 import { defuseTrailers, IDENTITY_TRAILER } from './core/commit-message.ts';
 import { describeRounds, landedRounds, type Round, taskNotes, type TaskText } from './pull-request-rounds.ts';
+import { shownCostLimit } from '../../../core/budget/cost-limit.ts';
 
 const TITLE_CHARS_MAX = 100;
 /** Limits per section. GitHub rejects a body of more than 65,536 characters, and people may add to it. */
@@ -100,7 +101,7 @@ function costText(run: work.RunRecord, tasks: readonly Task[] | null): string {
   const spent = attempts?.reduce((sum, { cost, reviewCost = 0 }) => sum + (cost ?? 0) + reviewCost, 0) ?? run.spent;
   const unknown = attempts?.filter(({ cost }) => cost === null).length ?? run.unknownCosts;
   const isEstimate = (attempts ?? Object.values(run.used ?? {})).some((part) => part.isEstimate === true);
-  const costMax = run.spec.limits.shownCostMax ?? run.spec.limits.costMax;
+  const costMax = shownCostLimit(run.spec.limits);
   const known = `${dollars(spent)}${isEstimate ? ' (estimated)' : ''}`;
   const cap = costMax === null || tasks !== null ? '' : ` of ${dollars(costMax)}`;
   if (unknown === 0) return `${known}${cap}`;

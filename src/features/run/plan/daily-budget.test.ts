@@ -31,7 +31,7 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
 async function share(run: string, amount: number | null, max: number, runs: Awaited<ReturnType<DailyBudgetStore['runs']>> = []) {
   const wanted = { run, amount: amount === null ? null : amount * USD, least: 1 };
   const got = await reserveDailyBudget({ path, runs: async () => runs }, wanted, max * USD);
-  return got.ok ? got.value / USD : got.problem;
+  return got.ok ? Math.min(amount ?? Infinity, got.value / USD) : got.problem;
 }
 
 it('leaves a run what others have neither used within 24 hours nor may still use', async () => {
@@ -47,6 +47,7 @@ it('leaves a run what others have neither used within 24 hours nor may still use
       'run 1 has spent 2.00 USD',
       'run 2 has spent 1.00 USD, and has reserved 4.00 USD more',
       'run 3 has spent 0.00 USD, and has reserved 3.00 USD more',
+      expect.stringMatching(/^the oldest spending leaves the 24-hour window at \d\d:\d\d$/),
     ],
   });
 });

@@ -3,38 +3,18 @@
  * compare-and-swap, so concurrent runs cannot overspend. The unused part is released when the run ends, and the spent part 24
  * hours later. The spending of a deleted run still counts.
  */
-import { mkdirSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { type Registered, RegisterError } from '../../../core/ports/coordination-store.ts';
-import { isAlive, ownIdentity, type ProcessIdentity } from '../../../runtime/embedded/process-identity.ts';
-import { SqliteRegister } from '../../../runtime/embedded/register.ts';
+import { RegisterError } from '../../../core/ports/coordination-store.ts';
+import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { withRunningLanes } from '../core/lanes.ts';
 import type { RunView } from '../types.ts';
-
-const DAY_MS = 24 * 60 * 60 * 1000;
-const STARTING_MS = 10 * 60_000; // a reservation expires if its run has written no record after this long
-const KEY = 'day';
-
-/** A run's use of the budget, in micro-USD. */
-interface BudgetUse {
-  readonly spent: number;
-  /** The amount that is reserved but not spent yet, which is 0 once the run has ended. */
-  readonly open: number;
-  /** The time of the oldest spending that still counts. */
-  readonly at: Millis;
-  /**
-   * Set by a reservation, to keep `open` reserved until the run's records show the new session. `sittings` is the run's number of
-   * sessions at the time of the reservation, and `by` is the process that made it.
-   */
-  readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
-}
-/** The stored state: budget use by run. */
-type BudgetState = Readonly<Record<string, BudgetUse>>;
+import { costLimit } from '../../../core/budget/cost-limit.ts';
+import { suggestedUsd } from '../../../core/budget/limit-text.ts';
+import { type BudgetState, type BudgetUse, DAY_MS, updateBothStates, updateSharedState } from './daily-budget-store.ts';
 
 export interface DailyBudgetStore {
   readonly path: string;
@@ -48,23 +28,24 @@ export interface BudgetRequest {
   readonly amount: number | null;
   /** The smallest useful amount. With less, no attempt could start. */
   readonly least: number;
+  /** In a refusal, the words before the flag that raises the budget. */
+  readonly again?: string | undefined;
 }
 
-/** Reserves a share of the daily budget `max` and returns it, or returns a refusal if too little is left. */
+/** Reserves a share of the daily budget `max` and returns what was left of the budget before, or a refusal if that is too little. */
 export async function reserveDailyBudget(
   { path, runs }: DailyBudgetStore,
-  { run, amount, least }: BudgetRequest,
+  { run, amount, least, again = 'repeat the command with' }: BudgetRequest,
   max: number,
 ): Promise<Outcome<number>> {
-  return updateBudgetState<Outcome<number>>(path, async (before) => {
+  return updateSharedState<Outcome<number>>(path, async (before) => {
     const now = Date.now();
-    const state = { ...withoutExpired(before, now) };
+    const state = { ...before };
+    const recorded = new Set<string>();
     let sittings = 0;
     for (const { run: other, view, isLive } of await runs()) {
-      const { taken, open = 0 } = before[other] ?? {};
-      // A live process has just reserved for this run, but its session is not in the records yet. Keep that reservation.
-      const isResuming = taken?.sittings === view.run.sittings && taken.at > now - STARTING_MS && isAlive(taken.by);
-      state[other] = { ...budgetUseByRun(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
+      Object.assign(state, entriesFromRecords(before, other, view, isLive));
+      recorded.add(other);
       if (other === run) sittings = view.run.sittings;
     }
     const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
@@ -75,24 +56,20 @@ export async function reserveDailyBudget(
         const reservedNote = open > 0 ? `, and has reserved ${usd(open)} more` : '';
         return `run ${each} has spent ${usd(spent)}${reservedNote}`;
       });
-      const releasedAt = new Date(Math.min(...used.map(([, { at }]) => at)) + DAY_MS);
+      const releasedAt = new Date(
+        Math.min(...used.map(([each, { at, lastAt = at }]) => (recorded.has(each) ? at : lastAt))) + DAY_MS,
+      );
       const rest = left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt`;
       const what = `the daily budget of ${usd(max)} ${rest}`;
       const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
-      return [
-        null,
-        refuse(
-          'policy',
-          what,
-          details,
-          `raise --max-cost-day, or wait: the oldest spending leaves the 24-hour window at ${time}`,
-        ),
-      ];
+      const raise = `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`;
+      const wait = used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
+      return [null, refuse('policy', what, [...details, ...wait], raise)];
     }
     const share = Math.min(amount ?? left, left);
     return [
-      { ...state, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
-      { ok: true, value: share },
+      { ...Object.fromEntries(used), [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
+      { ok: true, value: left },
     ];
   }).catch((error: unknown) => {
     if (!(error instanceof RegisterError)) throw error;
@@ -108,9 +85,9 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
   const used = budgetUseByRun(view, false, Date.now());
   if (used.spent === 0) return;
   const at = lastActive(view, Date.now());
-  await updateBudgetState(path, (state) => {
-    const { [run]: _, ...others } = withoutExpired(state, Date.now());
-    return [{ ...others, [`${run} of ${new Date(at).toISOString()}, dropped,`]: { ...used, at } }, undefined];
+  await updateBothStates(path, (state) => {
+    const { [run]: _, ...others } = state;
+    return [{ ...others, [droppedKey(run, at)]: { ...used, at } }, undefined];
   });
 }
 
@@ -119,19 +96,42 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
  * `STARTING_MS` if the process is killed. The other entry's key is worded to fit the refusal "run <key> has spent …".
  */
 export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
-  await updateBudgetState(path, (state) => {
+  await updateBothStates(path, (state) => {
     const at = Date.now();
-    return [
-      { ...withoutExpired(state, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } },
-      undefined,
-    ];
+    return [{ ...state, [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
   });
 }
 
-function withoutExpired(state: BudgetState, now: Millis): BudgetState {
-  const isCurrent = ({ spent, at }: BudgetUse): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
-  return Object.fromEntries(Object.entries(state).filter(([, used]) => isCurrent(used)));
+/** Records the spending of a run whose host is in this process. While it is live, the rest of its cost limit stays reserved. */
+export async function recordRunSpending(path: string, view: RunView, isLive: boolean): Promise<void> {
+  await updateSharedState(path, (state) => [
+    { ...state, ...entriesFromRecords(state, view.run.spec.run, view, isLive, ownIdentity()) },
+    undefined,
+  ]);
 }
+
+function entriesFromRecords(
+  state: BudgetState,
+  run: string,
+  view: RunView,
+  isLive: boolean,
+  host = state[run]?.host,
+): BudgetState {
+  const now = Date.now();
+  const before = state[run];
+  const { startedAt, sittings } = view.run;
+  const use = { ...budgetUseByRun(view, isLive, now), startedAt, lastAt: lastActive(view, now) };
+  // A live process has just reserved for this run, but its session is not in the records yet. Keep that reservation.
+  if (before?.taken?.sittings === sittings && before.open > 0)
+    return { [run]: { ...use, open: before.open, taken: before.taken } };
+  const isNumberReused = before?.startedAt !== undefined && before.startedAt !== startedAt;
+  return {
+    ...(isNumberReused ? { [droppedKey(run, before.at)]: { ...before, open: 0 } } : {}),
+    [run]: { ...use, ...(isLive && host !== undefined ? { host } : {}) },
+  };
+}
+
+const droppedKey = (run: string, at: Millis): string => `${run} of ${new Date(at).toISOString()}, dropped,`;
 
 /** Computes a run's spending in the last 24 hours from its records. A live run also keeps the rest of its cost limit reserved. */
 export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): BudgetUse {
@@ -143,11 +143,10 @@ export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): Bud
   const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
   const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
   const { agents, reviewer, limits } = run.spec;
-  const { costMax, all } = limits;
   const maySpend = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
   return {
     spent: recent.reduce((sum, { cost }) => sum + cost, 0),
-    open: maySpend ? Math.max(0, (costMax ?? all?.cost ?? 0) - spentBy(view)) : 0,
+    open: maySpend ? Math.max(0, (costLimit(limits) ?? 0) - spentBy(view)) : 0,
     at: recent.reduce((first, { at }) => Math.min(first, at), now),
   };
 }
@@ -181,34 +180,3 @@ export function isFree(agents: readonly Pick<work.AgentSpec, 'attemptPrice'>[]):
 }
 
 const usd = (micros: number): string => `${(micros / 1e6).toFixed(2)} USD`;
-
-/**
- * Updates the stored state by compare-and-swap, and retries if another process changed it first. `change` returns a pair: the new
- * state (or null to keep the old one), and the result for the caller.
- */
-async function updateBudgetState<T>(
-  path: string,
-  change: (state: BudgetState) => readonly [BudgetState | null, T] | Promise<readonly [BudgetState | null, T]>,
-): Promise<T> {
-  mkdirSync(dirname(path), { recursive: true });
-  const store = new SqliteRegister({ path, realm: 'default' });
-  try {
-    for (;;) {
-      // oxlint-disable no-await-in-loop -- each try depends on what the last one found
-      const entry = await new Promise<Registered | null>((resolve, reject) =>
-        store.read(KEY, (error, found) => (error === null ? resolve(found) : reject(error))),
-      );
-      const [state, answer] = await change(entry === null ? {} : (JSON.parse(entry.value) as BudgetState));
-      if (state === null) return answer;
-      const isDone = await new Promise<boolean>((resolve, reject) =>
-        store.swap(KEY, entry?.revision ?? 0, JSON.stringify(state), (error, swapped) =>
-          error === null ? resolve(swapped!.ok) : reject(error),
-        ),
-      );
-      // oxlint-enable no-await-in-loop
-      if (isDone) return answer;
-    }
-  } finally {
-    store.close();
-  }
-}

@@ -61,11 +61,10 @@ export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memor
 export async function prepare(
   io: GitIo,
   checkedOut: Pick<OpenRepository, 'top' | 'head' | 'headTree' | 'branch' | 'notes'>,
-  given: RunRequest,
+  request: RunRequest,
   withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (agents) => agents,
 ): Promise<Outcome<Prepared>> {
-  const { costDayMax = null } = given;
-  const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
+  const { costDayMax = null, costDayFrom } = request;
   const runDirectories = await resolveRunDirectories(request, checkedOut.top);
   if (!runDirectories.ok) return runDirectories;
   const { directory } = runDirectories.value;
@@ -180,6 +179,8 @@ export async function prepare(
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
     wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,
+    // The start lowers `ceiling` to what other runs have left of the budget.
+    ...(costDayMax === null ? {} : { day: { max: costDayMax, ceiling: costDayMax, ...(costDayFrom && { from: costDayFrom }) } }),
     ...mergeAllowances(defaultAllowances(request.costMax), request.allowances ?? NO_ALLOWANCES, request.costMax),
   };
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
@@ -222,6 +223,7 @@ export async function prepare(
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
     ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
+    ...(request.failOn === undefined ? {} : { failOn: request.failOn }),
     ...(request.questions === false ? { questions: false as const } : {}),
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
@@ -324,10 +326,10 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
  */
 function unknownCostProblem(
   agents: readonly work.AgentSpec[],
-  { costMax, allowances = NO_ALLOWANCES }: RunRequest,
+  { costMax, costDayMax, allowances = NO_ALLOWANCES }: RunRequest,
 ): Problem | null {
   const costLimit = (agent: string): number | null =>
-    costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
+    costMax ?? costDayMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
   // A model agent starts anyway, and the run stops at its first unknown cost.
   const unpriced = agents.find(
     (agent) => agent.kind !== 'model' && costLimit(agent.name) !== null && isUnpriced(agent, process.env),

@@ -9,7 +9,7 @@
  *
  * SQLite is used because Node has no file locking, and because SQLite's own journal survives a killed writer.
  */
-import { mkdirSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Millis, MonotonicMillis } from '../../../core/kernel/index.ts';
@@ -24,6 +24,8 @@ import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { enableDurableWal, transaction } from '../transaction.ts';
 import { clusterLeaseLeft } from './cluster-lease.ts';
 import { isHaltPending } from './pending.ts';
+import { createStateDirectory } from '../state-directory.ts';
+import { findHaltCopy, type HaltCopy } from './copy.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl" in ASCII
 const FORMAT = 1;
@@ -144,6 +146,7 @@ export interface HaltRegisterOptions {
 
 export class HaltRegister {
   readonly #path: string;
+  readonly #copy: HaltCopy | null;
   readonly #inode: number;
   readonly #database: DatabaseSync;
   readonly #version: StatementSync;
@@ -157,7 +160,12 @@ export class HaltRegister {
   /** Throws `HaltRecordError`. */
   constructor({ path, authority, readOnly = false }: HaltRegisterOptions) {
     this.#path = path;
+    this.#copy = findHaltCopy(dirname(path));
     try {
+      if (this.#copy?.exists === true && !existsSync(path)) {
+        createStateDirectory(dirname(path));
+        if (readOnly) new HaltRegister({ path }).close();
+      }
       if (!readOnly) mkdirSync(dirname(path), { recursive: true });
       this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS, readOnly });
       this.#inode = statSync(path).ino;
@@ -170,6 +178,7 @@ export class HaltRegister {
       this.#selectAfter = this.#database.prepare(
         'SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch',
       );
+      if (!readOnly) this.#updateCopy(); // an earlier release or a crash may have left it behind
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -241,6 +250,7 @@ export class HaltRegister {
 
   judgedTo(epoch: number): void {
     this.#write('INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)', epoch);
+    this.#updateCopy();
   }
 
   /** The initial signers, before any order changed them. */
@@ -266,7 +276,7 @@ export class HaltRegister {
     now: number = draft.at,
   ): HaltAppendResult {
     try {
-      return transaction(this.#database, () => {
+      return this.#changeOrders(() => {
         this.#readNewRows();
         const order: HaltOrder = { epoch: this.#log!.epoch + 1, from: machineName(), ...draft };
         const signatures = sign(order, this.#log!);
@@ -287,7 +297,7 @@ export class HaltRegister {
   /** Halts everything without a trusted key, by appending an unsigned row that fails verification. Throws `HaltRecordError`. */
   alarm(draft: Omit<HaltOrder, 'epoch'>): HaltOrder {
     try {
-      return transaction(this.#database, () => {
+      return this.#changeOrders(() => {
         this.#readNewRows();
         const epoch = this.#log!.epoch + 1;
         this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)').run(epoch, JSON.stringify({ epoch, ...draft }), '[]');
@@ -347,6 +357,38 @@ export class HaltRegister {
     if (this.#database.isOpen) this.#database.close();
   }
 
+  #changeOrders<T>(change: () => T): T {
+    const result = transaction(this.#database, change);
+    const failure = this.#updateCopy();
+    if (failure !== null) process.emitWarning(`git clean -fdx would undo this change of ${this.#path}: ${failure}`);
+    return result;
+  }
+
+  /** Keeps a copy for as long as the record restricts anything. Returns the reason if that fails, which must not prevent a halt. */
+  #updateCopy(): string | null {
+    const copy = this.#copy;
+    if (copy === null) return null;
+    try {
+      this.#readNewRows();
+      if (!isRestricting(this.#log!) && !copy.exists) return null;
+      // The lock keeps an older state from overwriting a newer one.
+      transaction(this.#database, () => {
+        if (!this.isInPlace) return;
+        this.#readNewRows();
+        if (!isRestricting(this.#log!)) return copy.remove();
+        const rows = this.#selectAfter.all(0).map(({ epoch, value, signatures }) => ({
+          epoch: Number(epoch),
+          value: String(value),
+          signatures: String(signatures),
+        }));
+        copy.write({ authority: this.firstAuthority, rows, judged: this.judged });
+      });
+      return null;
+    } catch (error) {
+      return `its copy ${copy.path} cannot be written: ${(error as Error).message}`;
+    }
+  }
+
   #readNewRows(): void {
     if (this.#log === null || this.#log.epoch === 0) this.#log = this.#newLog(); // the initial signers may have been added since
     for (const { epoch, value, signatures } of this.#selectAfter.iterate(this.#lastRowEpoch)) {
@@ -368,7 +410,17 @@ export class HaltRegister {
     if (tables > 0 && application !== APPLICATION_ID) throw new Error('it is a database of another program: move it away');
     if (tables === 0) this.#database.exec(TABLES);
     this.#database.exec(STATE_TABLES);
-    if (authority === undefined) return;
+    if (tables === 0)
+      this.#copy?.restore((copied) => {
+        const insert = this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)');
+        for (const { epoch, value, signatures } of copied.rows) insert.run(epoch, value, signatures);
+        this.#database.prepare('INSERT INTO judged VALUES (1, ?)').run(copied.judged);
+        if (copied.authority.signers.length > 0) this.#setFirstAuthority(copied.authority);
+      });
+    if (authority !== undefined) this.#setFirstAuthority(authority);
+  }
+
+  #setFirstAuthority(authority: HaltAuthority): void {
     this.#database.prepare('INSERT OR IGNORE INTO authority (one, value) VALUES (1, ?)').run(JSON.stringify(authority));
   }
 
@@ -390,6 +442,12 @@ export class HaltRegister {
 /** A monotonic clock in milliseconds that all processes of this machine share. */
 export function machineNow(): MonotonicMillis {
   return Number(process.hrtime.bigint() / 1000n) / 1000;
+}
+
+/** Whether the log has an active halt, names operators or follows another machine. A cluster stores its operators itself. */
+function isRestricting(log: HaltLog): boolean {
+  if (log.inForce(null).length > 0) return true;
+  return log.cluster === null && (log.followed !== null || log.orders.some(({ authority }) => authority !== undefined));
 }
 
 /** Adds a row to the log. Returns why it is invalid, or null on success. */

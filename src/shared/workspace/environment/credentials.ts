@@ -68,6 +68,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
   const settings = homeDirectories(env).flatMap((home) => [join(home, '.gitconfig'), join(home, '.config', 'git', 'config')]);
   if (gitDirectory !== null) {
     paths.push(join(gitDirectory, 'git-crypt'));
+    // Each working tree's copy of its halts includes the operator's key.
+    const linked = namesIn(join(gitDirectory, 'worktrees')).map((name) => join(gitDirectory, 'worktrees', name));
+    paths.push(...[gitDirectory, ...linked].map((directory) => join(directory, 'skein')));
     settings.push(join(gitDirectory, 'config'));
   }
   paths.push(...settings.filter((path) => fileMatches(path, GIT_SECRET_PATTERN)));

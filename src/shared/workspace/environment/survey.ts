@@ -2,12 +2,13 @@
  * Scans the user's working tree once for paths that the sandbox treats specially: installed dependencies, secrets and build
  * manifests.
  */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import { entryAt, realPath } from '../../../runtime/embedded/paths.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { userEnvironment } from '../repository/git.ts';
 import { listFiles } from './ignored.ts';
+import { gitDirectories } from '../../../runtime/embedded/git-state.ts';
 
 export interface WorkingTreeSurvey {
   /** Real paths of `node_modules` directories and virtual environments. */
@@ -65,7 +66,7 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
     dependencies: [...dependencies].filter((path) => entryAt(path)?.isDirectory() === true),
     secrets: [...secrets].filter((path) => !isInside(path)),
     manifests,
-    gitDirectory: await commonGitDirectory(top),
+    gitDirectory: realPath(gitDirectories(top).common),
   };
 }
 
@@ -79,11 +80,4 @@ async function signingKeyFiles(top: string): Promise<string[]> {
     .split('\0')
     .flatMap((name) => realPath(resolve(top, name.replace(/(?:-cert)?\.pub$/, ''))) ?? [])
     .filter((path) => entryAt(path)?.isFile() === true);
-}
-
-async function commonGitDirectory(top: string): Promise<string | null> {
-  const pointer = /^gitdir: (.+)/.exec(await readFile(join(top, '.git'), 'utf8').catch(() => ''));
-  const own = resolve(top, pointer?.[1] ?? '.git');
-  const common = await readFile(join(own, 'commondir'), 'utf8').catch(() => '.');
-  return realPath(resolve(own, common.trim()));
 }

@@ -11,6 +11,7 @@ import {
   ON_CLUSTER_FLEET,
   ACCESS,
   CHECK_SETTINGS,
+  DAILY_BUDGET,
   FAIL_ON,
   type Flags,
   HOME,
@@ -239,7 +240,7 @@ export const RUNNING: Commands = {
     argumentsMax: 1,
     summary: 'Resume a stopped or interrupted run, or lift a halt',
     description: [
-      `Starts a new session of a run. ${NEWEST} The run keeps its limits unless you give new ones, so the defaults below apply only to a new run. Raising a limit needs confirmation.`,
+      `Starts a new session of a run. ${NEWEST} The run keeps its limits, its daily budget and \`--fail-on\` unless you give new ones, so the defaults below apply only to a new run. Raising a limit needs confirmation.`,
       'With `halt/N`, lifts that halt after confirmation. A run that the halt stopped must then be resumed separately.',
     ],
     flags: {
@@ -348,6 +349,8 @@ export const REVIEW: Commands = {
     flags: {
       message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
+      ...DAILY_BUDGET,
+      ...FAIL_ON,
       ...DECISION,
     },
     commonFlags: ['message', 'all', 'change'],
@@ -390,6 +393,7 @@ export const REVIEW: Commands = {
         help: "Replace the task's change with that of this attempt, such as another candidate",
       },
       'no-edits': { type: 'boolean', help: "Do not hand in the edits in the task's checkout" },
+      ...DAILY_BUDGET,
       id: { type: 'string', value: 'ID', help: 'Send the reply only once, however often the command is repeated' },
     },
     examples: [
@@ -422,6 +426,8 @@ export const REVIEW: Commands = {
     flags: {
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
+      ...DAILY_BUDGET,
+      ...FAIL_ON,
       'dry-run': { type: 'boolean', help: 'Show what would land, and the id of that plan' },
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan is still the one that `--dry-run` showed' },
     },
@@ -444,6 +450,8 @@ export const REVIEW: Commands = {
       each: { type: 'boolean', help: 'One pull request for each ready task' },
       print: { type: 'boolean', help: 'Print the title and body; do not push' },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
+      ...DAILY_BUDGET,
+      ...FAIL_ON,
       remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
       base: { type: 'string', value: 'BRANCH', help: 'Branch to merge into', default: 'the branch that the run started from' },
     },

@@ -15,6 +15,7 @@ import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { operate } from '../deployment.ts';
+import { failOnExit } from './continuing.ts';
 import { conflictResolutionOptions } from './resolve-options.ts';
 import { askWhichTask } from './chosen-task.ts';
 import { heldLines, rememberedPart } from './report.ts';
@@ -26,7 +27,7 @@ import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
-/** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch. */
+/** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
@@ -100,7 +101,8 @@ async function decideChanges(
   const summary = await refreshSummary(runs, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);
-  const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
+  const areAllReady = results.every(({ state }) => state === 'landed');
+  const exit = decision === 'reject' ? 0 : areAllReady ? failOnExit(view, flags, surface) : 1;
   const remembered = memoryReports.flatMap((one) => one.remembered);
   const notes = [...new Set(memoryReports.flatMap((one) => one.notes))];
   const memory = memoryReports.length === 0 ? {} : { remembered, notes };

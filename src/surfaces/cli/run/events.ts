@@ -13,6 +13,7 @@ import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument, conflictField } from '../../shared/summary.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
+import { shownCostLimit } from '../../../features/run/cost-limits.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
 type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
@@ -35,7 +36,7 @@ export function planEvent(prepared: Prepared): EventBody {
     agentsAtOnce: prepared.plan.agentsAtOnce,
     attemptsMost: maxAttemptCount(prepared),
     minutesMost: limits.wallTime / 60_000,
-    costCap: limits.shownCostMax ?? limits.costMax ?? 'unknown',
+    costCap: shownCostLimit(limits) ?? 'unknown',
     sandbox,
   };
 }

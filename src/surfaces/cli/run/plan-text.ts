@@ -158,6 +158,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     `at most ${plural(perTask, 'attempt')}${total === perTask ? '' : ` per task (${total} in all)`}`,
     limits.wallTime === NO_TIME_LIMIT_MS ? 'no time limit' : `at most ${formatDuration(limits.wallTime)}`,
     cap,
+    ...(limits.day === undefined ? [] : [`${money(limits.day.max)} a day for all runs`]),
     `sandbox ${prepared.spec.sandbox}`,
     ...(evidence === undefined ? [] : [`evidence ${evidence.depth}`, ...evidenceDemands(evidence)]),
     ...(routing?.senior === undefined ? [] : [`escalates to ${routing.senior.agent}`]),

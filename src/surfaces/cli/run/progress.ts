@@ -34,6 +34,7 @@ import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
 import { wholeTasks } from '../../../features/run/task-rounds.ts';
+import { shownCostLimit } from '../../../features/run/cost-limits.ts';
 
 export const ROWS_MAX = 12; // further tasks are only counted
 
@@ -121,7 +122,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
   const known = costAmount(run.spent, estimateFlag(Object.values(run.used ?? {})));
   const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
-  const costMax = run.spec.limits.shownCostMax ?? run.spec.limits.costMax;
+  const costMax = shownCostLimit(run.spec.limits);
   const cost = costMax === null ? spent : `${spent} of ${money(costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];

@@ -4,17 +4,19 @@
  */
 import type { ResolveOptions } from '../../../features/run/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { skeinFile, type Surface } from '../../shared/surface.ts';
+import type { Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { resolveSettings } from '../config/config.ts';
+import { dailyBudgetOptions } from '../../../features/run/config/request.ts';
+import { unwrap } from '../../../platform/problem.ts';
+import { continuedSettings } from './continuing.ts';
 
 export async function conflictResolutionOptions(flags: Parsed, surface: Surface, repository: string): Promise<ResolveOptions> {
   if (flags.on('no-resolve')) return {};
   const onResolve = (message: string): void => surface.stderr.write(`skein: ${clean(message)}\n`);
-  const file = await skeinFile(repository);
-  const day = file.ok ? file.value.limits?.['cost-day'] : undefined;
-  const settings = resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
+  unwrap(resolveSettings(flags, {}, {})); // an invalid flag is an error
+  const settings = await continuedSettings(flags, surface, repository);
   // If skein.yaml or the settings are invalid, the daily budget is unknown, so no agent may start. Work without conflicts can
   // still be delivered.
-  return file.ok && settings.ok ? { resolve: true, costDayMax: settings.value.costDayMax.value, onResolve } : {};
+  return settings.ok ? { resolve: true, ...dailyBudgetOptions(settings.value), onResolve } : {};
 }

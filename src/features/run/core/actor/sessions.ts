@@ -2,6 +2,7 @@
  * The part of the run's actor that starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time
  * limit and alerts. The run record counts sessions in `sittings`.
  */
+import { costLimit } from '../../../../core/budget/cost-limit.ts';
 import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
@@ -95,7 +96,7 @@ export class RunSessions {
     this.#state.rateLimits = new RateLimits();
     this.#state.startsAt = 0;
     // The budget was lowered. Attempts that are being prepared reserved their cost under the old budget, so cancel them.
-    if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
+    if ((costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity))
       for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
     // The baseline never completed, so start it again with the first fencing token of this session's range.

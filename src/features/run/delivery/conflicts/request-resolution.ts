@@ -15,6 +15,7 @@ import { hasMerge, isPick } from '../core/merges.ts';
 import type { LiveRun, ResolveOptions, RunView } from '../../types.ts';
 import { mergeIntoRun } from '../merge-into-run.ts';
 import { findTask, type ReplySite } from '../reply-to-task.ts';
+import { reachedCostLimits } from '../../../../core/budget/limit-text.ts';
 
 const POLL_MS = 500;
 
@@ -132,16 +133,19 @@ function needsPerson({ state }: work.TaskRecord): boolean {
   return state === 'held' || state === 'needs-input';
 }
 
-function unfinishedTaskError(
-  { spec: { run }, reason, detail: why }: work.RunRecord,
-  { spec, state, detail }: work.TaskRecord,
-): Error {
+function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
+  const { reason, detail: why } = record;
+  const { run } = record.spec;
   const name = `task ${spec.id}`;
   const task = `${run} ${shellWord(spec.id)}`;
   if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
   if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);
   if (isOver(state)) return failure('refused', `${name} is not done: ${detail}`, `skein reply ${task} -m TEXT`);
-  const isLimit = reason === 'budget' || reason === 'time' || reason === 'limit' || reason === 'quota';
+  if (reason === 'budget') {
+    const { names, flags } = reachedCostLimits(record.spec, record.spent);
+    return failure('policy', `${name} was stopped by ${names}: ${why}`, `skein resume ${run} ${flags} --yes`);
+  }
+  const isLimit = reason === 'time' || reason === 'limit' || reason === 'quota';
   return failure(
     isLimit ? 'policy' : 'refused',
     `${name} has not finished${why === '' ? '' : `: ${why}`}`,

@@ -18,6 +18,7 @@
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../../core/kernel/index.ts';
 import { buildDag, buildDependencyDag, bounds, heft } from '../../../../core/structures/index.ts';
+import { costLimit } from '../../../../core/budget/cost-limit.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { attemptCounts } from './attempt-counts.ts';
 import { taskAgents } from './routing/eligibility.ts';
@@ -278,7 +279,7 @@ function worstCaseCost(
     total += price * (most - reproductions) + reproductionPrice * reproductions;
   }
   const most = Math.min(total, Number.MAX_SAFE_INTEGER);
-  return limits.costMax === null ? most : Math.min(most, limits.costMax);
+  return Math.min(most, costLimit(limits) ?? most);
 }
 
 function formatRecommendation(

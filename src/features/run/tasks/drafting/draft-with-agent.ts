@@ -33,7 +33,7 @@ import { openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
 import { PassedSecrets } from '../../workspace/passed-secrets.ts';
 import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
 import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
-import { describeLimit, DraftSpending } from './spending.ts';
+import { DraftSpending } from './spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
 import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
@@ -265,7 +265,7 @@ class Drafting {
       };
     }
     if (this.#abort.signal.aborted) return this.#stopReason;
-    if (over !== undefined) return { kind: 'policy', what: describeLimit(over), details: [], next: '' };
+    if (over !== undefined) return { kind: 'policy', what: this.#spending.describeLimit(over), details: [], next: '' };
     return provider === undefined || provider.kind === 'rate-limit' ? null : providerProblem(name, provider);
   }
 

@@ -2,6 +2,7 @@
  * Tracks the cost and tokens of an agent's attempts at drafting a task file. The same limits apply as to a run. The spending also
  * counts towards the daily budget, a cost limit that all runs of the repository share.
  */
+import { isCostLimitExplicit, shownCostLimit } from '../../../../core/budget/cost-limit.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
 import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
@@ -40,13 +41,13 @@ export class DraftSpending {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#places = places;
-    this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may already be reserved
+    this.#hasEntry = isCostLimitExplicit(limits); // with a cost limit, a share of the daily budget may already be reserved
   }
 
   /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
   allot(): Outcome<number | null> {
     const { name } = this.#agent;
-    if (this.#spec.limits.costMax !== null && this.unknown > 0)
+    if (isCostLimitExplicit(this.#spec.limits) && this.unknown > 0)
       return refuse(
         'policy',
         `agent ${name} reported no cost, so the cost limit cannot be enforced`,
@@ -58,8 +59,17 @@ export class DraftSpending {
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name);
     const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
-    if (exceeded !== null) return refuse('policy', describeLimit(exceeded), [], '');
+    if (exceeded !== null) return refuse('policy', this.describeLimit(exceeded), [], '');
     return { ok: true, value: spendingCap(spender, [], this.#agent) };
+  }
+
+  /**
+   * Describes a limit that was reached. `share` is set if the limit was one attempt's share of the budget. Drafting runs one agent
+   * at a time, so that share is reported as the limit of the whole run.
+   */
+  describeLimit({ share, ...over }: work.Over): string {
+    const wording = { all: 'the draft', again: 'the same command and' };
+    return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, this.#spec, wording);
   }
 
   /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
@@ -80,7 +90,7 @@ export class DraftSpending {
    */
   async record(running: number | null): Promise<void> {
     const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
-    await this.#write(spent, Math.max(0, (this.#spec.limits.costMax ?? 0) - spent));
+    await this.#write(spent, Math.max(0, (shownCostLimit(this.#spec.limits) ?? 0) - spent));
   }
 
   /** Records the total, and releases the rest of the reservation. */
@@ -105,15 +115,4 @@ export class DraftSpending {
       ]);
     await (this.#saving = this.#saving.then(save, save));
   }
-}
-
-/**
- * Describes a limit that was reached. `share` is set if the limit was one attempt's share of the budget. Drafting runs one agent
- * at a time, so that share is reported as the limit of the whole run.
- */
-export function describeLimit({ share, ...over }: work.Over): string {
-  return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, over.who, {
-    all: 'the draft',
-    again: 'the same command and',
-  });
 }

@@ -8,6 +8,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { tasksToDeliver } from '../delivered-tasks.ts';
 import { verdictRow } from '../report.ts';
+import { failOnExit } from '../continuing.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 import { verdictDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
@@ -36,9 +37,9 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   }
   const { branch, how, from, to, tasks, verdicts, notes = [], plan, combined } = unwrap(landed);
   // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
-  const read = ids.length > 0 ? null : await runs.read(run);
+  const read = await runs.read(run);
   const unfinished =
-    read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
+    ids.length === 0 && read.ok ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
     schema: 'skein.land.v1',
     run,
@@ -55,6 +56,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   };
   return {
     document,
+    exit: read.ok && !dryRun ? failOnExit(read.value.view, flags, surface) : 0,
     text: (style) => {
       const name = branch.replace('refs/heads/', '');
       const move =

@@ -7,6 +7,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { tasksToDeliver } from '../delivered-tasks.ts';
+import { failOnExit } from '../continuing.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 
 /** The result that stands in for a pull request under `--print`, which publishes nothing. */
@@ -29,6 +30,8 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
     ...(forge === undefined ? {} : { forge }),
     ...(await conflictResolutionOptions(flags, surface, runs.repository)),
   };
+  const exitAfterSuccess = async (): Promise<0 | 1> =>
+    isPrinting ? 0 : failOnExit(unwrap(await runs.read(run)).view, flags, surface);
   const schema = 'skein.pull-request.v1';
   // One pull request for the whole run. The rest of the function opens one per task.
   if (tasks.length === 0 && !flags.on('each')) {
@@ -36,6 +39,7 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
     const text = pullRequestText(unwrap(await runs.read(run)).view);
     return {
       document: { schema, run, ...text, ...result },
+      exit: await exitAfterSuccess(),
       text: (style) =>
         result.published
           ? [result.updated === true ? `updated ${result.url}` : result.url, ...(result.notes ?? []).map(clean)]
@@ -55,7 +59,7 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   if (problems.length === pullRequests.length) unwrap({ ok: false, problem: problems[0]! });
   return {
     document: { schema, run, ...pullRequests.at(-1), pullRequests },
-    exit: problems.length === 0 ? 0 : problems.some(({ kind }) => kind === 'policy') ? 3 : 1,
+    exit: problems.length === 0 ? await exitAfterSuccess() : problems.some(({ kind }) => kind === 'policy') ? 3 : 1,
     text: (style) =>
       pullRequests
         .flatMap((one) => {

@@ -3,19 +3,16 @@ import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { taskDocument } from '../../../shared/summary.ts';
-import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { resolveSettings } from '../../config/config.ts';
 import { chosenTask } from '../chosen-task.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
+import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
+import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
 export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const { runs, run, task: id } = await chosenTask('reply', flags, surface);
-  // Of the limits in skein.yaml, only the daily budget is read again. The run keeps its other limits.
-  const day = unwrap(await skeinFile(runs.repository)).limits?.['cost-day'];
-  const { costDayMax, failOnOpen } = unwrap(
-    resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
-  );
+  const settings = unwrap(await continuedSettings(flags, surface, runs.repository));
   const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
   const key = flags.text('id');
   const attempt = flags.number('attempt');
@@ -23,7 +20,7 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
     ...(attempt === null ? {} : { attempt }),
     by,
     edits: !flags.on('no-edits'),
-    costDayMax: costDayMax.value,
+    ...dailyBudgetOptions(settings),
     ...(key === null ? {} : { id: key }),
   };
   const { task, edited, resumed } = unwrap(await runs.reply(run, id, flags.text('message') ?? '', options));
@@ -34,9 +31,9 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
     return superviseRun(resumed, createRunDisplay(surface, json), surface, {
       fleet: runs,
       json,
-      failOnOpen,
+      failOnOpen: settings.failOnOpen,
       agentsFound: [],
-      notes,
+      notes: [...notes, ...unrepeatedFlagNotes(resumed.view())],
     });
   }
   const isWorking = unwrap(await runs.read(run)).view.run.phase !== 'draining';

@@ -5,7 +5,6 @@
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
-import { resolveSettings } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { operatorKeyPath } from '../../halt/halting.ts';
 import { formatRaisedLimit, confirmRelaxation } from '../../confirmation.ts';
@@ -13,7 +12,9 @@ import { liftCommand, formatHalt } from '../../../shared/summary.ts';
 import { resumeHalt } from '../../halt/lifting.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
-import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
+import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
 export async function resumeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   if (flags.words[0]?.startsWith('halt/') === true) return resumeHalt(flags.words[0], flags, surface);
@@ -23,13 +24,7 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
     const misplaced = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
     throw new ProblemError(misplaced.problem);
   }
-  // The limits in skein.yaml applied to the first session, so only flags and variables change them now. The daily budget is read
-  // again, because it covers all runs.
-  const file = unwrap(await skeinFile(runs.repository));
-  const dailyBudget = file.limits?.['cost-day'];
-  const settings = unwrap(
-    resolveSettings(flags, surface.env, dailyBudget === undefined ? {} : { limits: { 'cost-day': dailyBudget } }),
-  );
+  const settings = unwrap(await continuedSettings(flags, surface, runs.repository));
   const run = await chosenRun(runs, flags.words[0]);
   if (!run.ok) {
     // If there is no such run, the user probably wants to lift a halt, so list the halts.
@@ -49,13 +44,13 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
         : read,
     );
   }
-  const { agentsMax, attemptsMax, wallTimeMs, costMax, costDayMax, allowances, failOnOpen } = settings;
+  const { agentsMax, attemptsMax, wallTimeMs, costMax, allowances, failOn, failOnOpen } = settings;
   const newLimits = {
     agentsMax: agentsMax.value,
     attemptsMax: attemptsMax.value,
     wallTimeMs: wallTimeMs.value,
     costMax: costMax.value,
-    costDayMax: costDayMax.value,
+    ...dailyBudgetOptions(settings),
     allowances,
   };
   const raisedLimits = await runs.raised(run.value, newLimits);
@@ -69,17 +64,22 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
   const live = unwrap(
     await runs.resume(run.value, newLimits, {
+      failOn,
       listen: flags.number('listen'),
       key: operatorKeyPath(flags, surface),
       machines: flags.all('on'),
       by: surface.env['SKEIN_ON_BEHALF_OF'],
     }),
   );
+  const repeated = [...(flags.all('on').length > 0 ? ['--on'] : []), ...(flags.text('listen') === null ? [] : ['--listen'])];
+  const notes = unrepeatedFlagNotes(live.view(), repeated);
+  // A person is told now, while the session can still be restarted with those flags.
+  if (!json) for (const note of notes) surface.stderr.write(`skein: ${note}\n`);
   return superviseRun(live, createRunDisplay(surface, json), surface, {
     fleet: runs,
     json,
     failOnOpen,
     agentsFound: [],
-    notes: [],
+    notes: json ? notes : [],
   });
 }

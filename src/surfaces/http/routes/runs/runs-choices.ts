@@ -61,7 +61,7 @@ export async function readConfiguration(context: ApiContext): Promise<Configurat
   }
   const file = unwrap(await skeinFile(repository));
   const { costMax, costDayMax } = unwrap(resolveSettings(NO_FLAGS, context.surface.env, file));
-  // With only a daily budget, a run may spend all of it.
+  // With only a daily budget, a client may give a run all of it.
   const ceiling = Math.min(costMax.value ?? Infinity, costDayMax.value ?? Infinity);
   return {
     repository,

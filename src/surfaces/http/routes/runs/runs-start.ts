@@ -15,6 +15,7 @@ import { type Route, route } from '../../route.ts';
 import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents, readConfiguration } from './runs-choices.ts';
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+import { runCostLimit, reachedCostLimits } from '../../../../features/run/cost-limits.ts';
 
 const FILES_MAX = 200;
 const closed = { additionalProperties: false } as const;
@@ -139,8 +140,8 @@ export const RUN_START_ROUTES: readonly Route[] = [
         if (runId !== undefined)
           throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, { next: "Reply to the fleet's task instead." });
         if (sittings !== session) throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
-        const limit = spec.limits.costMax ?? spec.limits.all?.cost ?? 0;
-        if (reason === 'budget' && (costMax ?? 0) <= limit)
+        const limit = runCostLimit(spec.limits) ?? 0;
+        if (reason === 'budget' && reachedCostLimits(spec, view.run.spent).isOwn && (costMax ?? 0) <= limit)
           throw new ApiError(409, 'refused', `run ${run} has reached its limit of ${limit / 1e6} USD`, {
             next: 'Give it a higher limit.',
           });

@@ -38,6 +38,7 @@ import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text, GROUPED } from './runs-schemas.ts';
 import { wholeTasks } from '../../../../features/run/task-rounds.ts';
 import { describeTask, taskRow } from './runs-task.ts';
+import { reachedCostLimits } from '../../../../features/run/cost-limits.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
 const TITLES_MAX = 240;
@@ -236,7 +237,12 @@ function toRunResponse(
     ],
     next,
     startedBy: view.run.spec.startedBy ?? null,
-    resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
+    resume: mayResume
+      ? {
+          session: view.run.sittings,
+          needsCostMax: view.run.reason === 'budget' && reachedCostLimits(view.run.spec, view.run.spent).isOwn,
+        }
+      : null,
   };
 }
 

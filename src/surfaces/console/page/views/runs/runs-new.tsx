@@ -161,7 +161,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
             </label>
           </fieldset>
           <label class="field">
-            Cost limit in USD, if lower than {formatCost(costMax)}
+            Cost limit in USD, at most {formatCost(costMax)}
             <input name="usd" type="number" step="any" min={0} max={costMax / 1e6} />
           </label>
           {problem !== null && <Failure problem={problem} />}
