@@ -103,7 +103,7 @@ describe('what is published', () => {
     const bytes = readdirSync(join(skein.app, 'node_modules'), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
-    expect(bytes).toBeLessThan(71_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod
+    expect(bytes).toBeLessThan(74_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod, 3 the list prices
     for (const directory of packages) {
       const { scripts = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as {
         scripts?: Record<string, string>;

@@ -5,6 +5,11 @@ export function estimateFlag(parts: readonly ({ readonly isEstimate?: true } | n
   return parts.some((part) => part?.isEstimate === true) ? { isEstimate: true } : {};
 }
 
+/** What to append to a formatted cost. */
+export function estimateSuffix({ isEstimate }: { readonly isEstimate?: unknown }): string {
+  return isEstimate === true ? ' (estimated)' : '';
+}
+
 /** Formats a sum of which a part may be estimated or unknown, such as `$1.20 (estimated) + unknown`. Unknown is never `$0.00`. */
 export function formatSpending(
   amount: Readonly<Record<'usd' | 'estimatedUsd' | 'unpricedTokens' | 'unknownAttempts', number>>,

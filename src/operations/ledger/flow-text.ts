@@ -3,6 +3,7 @@
  * entries, `took` is the type of the handled message, `said` lists what the handler emitted, and `edition` is the agent's
  * version.
  */
+import { estimateSuffix } from '../../core/kernel/cost-estimate.ts';
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/client/callbacks.ts';
@@ -162,10 +163,10 @@ function formatResults(results: unknown): readonly string[] {
 }
 
 export function formatUsage(usage: unknown): readonly string[] {
-  const { tokens, usd } = (usage ?? {}) as Body;
+  const { tokens, usd, isEstimate } = (usage ?? {}) as Body;
   const parts = [
     ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
-    ...(typeof usd === 'number' && usd > 0 ? [`$${Number(usd.toFixed(6))}`] : []),
+    ...(typeof usd === 'number' && usd > 0 ? [`$${Number(usd.toFixed(6))}${estimateSuffix({ isEstimate })}`] : []),
   ];
   return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
 }

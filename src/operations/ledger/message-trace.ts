@@ -4,6 +4,7 @@
  * known ids, and follows the links in what it finds to further ids. Payloads are reduced to one line of text as they are read, so
  * memory use does not depend on their size.
  */
+import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { boundedKey, splitScopedKey } from '../../core/kernel/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
 import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../core/ports/history.ts';
@@ -209,7 +210,7 @@ export class Trace {
       usage.tokens += tokens;
       usage.usd += usd;
       usage.lines.push(this.steps.length);
-      this.#stepUsage.set(step, usage);
+      this.#stepUsage.set(step, { ...usage, ...estimateFlag([request['spend'] as object]) });
     }
     if (request['do'] === 'store') this.#stepUsage.delete(step);
     const modelCall = plainModelCall(agent, request, usage);

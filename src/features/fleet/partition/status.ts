@@ -1,4 +1,5 @@
 /** Merges the statuses of a clustered fleet's partitions into the status of the whole fleet. */
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../../flow/core/index.ts';
 
 /**
@@ -63,7 +64,7 @@ function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[])
   const exhausted = used.tokens >= tokens || used.usd >= usd;
   const resumesAt = exhausted && perMs !== undefined && tokens > 0 && usd > 0 ? now - (now % perMs) + perMs : null;
   const reserved = accounts.some((account) => account.reserved !== undefined) ? { reserved: amount('reserved') } : {};
-  return { limit, used, total: amount('total'), ...reserved, exhausted, resumesAt };
+  return { limit, used, total: amount('total'), ...reserved, ...estimateFlag(accounts), exhausted, resumesAt };
 }
 
 function latencies(parts: readonly Pick<AgentStatus, 'p50' | 'p95'>[]): Pick<AgentStatus, 'p50' | 'p95'> {

@@ -32,6 +32,7 @@ interface StoredResponse extends Response {
 interface RawEvent {
   readonly type?: string;
   readonly delta?: string;
+  readonly usage?: unknown;
   readonly choices?: readonly { readonly finish_reason?: string | null }[];
   readonly response?: { readonly error?: { readonly code?: string } | null };
 }
@@ -47,6 +48,8 @@ const PROVIDER_HISTORY = {
 };
 
 const detached = new WeakSet<object>();
+/** The usage in a Chat Completions stream. It may have the cost, which the SDK drops. */
+const streamedUsage = new WeakMap<ModelAttempt, unknown>();
 
 /** `before` is awaited before each call. */
 export function durableModel(scope: RunScope, named: NamedModel, before: () => Promise<unknown> | undefined): Model {
@@ -150,7 +153,8 @@ function callModel<T extends Response>(
     async run(attempt) {
       try {
         const output = await run(attempt);
-        return { output, usage: toModelUsage(output.usage) };
+        const raw: unknown = streamedUsage.get(attempt) ?? output.providerData?.['usage'];
+        return { output, usage: { ...toModelUsage(output.usage), raw } };
       } catch (error) {
         const usage = await findFailureUsage(error);
         if (usage.totalTokens! > 0) attempt.report(usage);
@@ -188,8 +192,9 @@ async function readStream(
         response = { responseId: id, ...fields } as Response;
       }
       if (event.type !== 'model') continue;
-      const { type, delta, choices, response: snapshot } = (event.event ?? {}) as RawEvent;
+      const { type, delta, choices, response: snapshot, usage } = (event.event ?? {}) as RawEvent;
       outcome = snapshot ?? outcome;
+      if (usage != null) streamedUsage.set(attempt, usage);
       if (choices !== undefined) isFinished ||= choices.some((choice) => typeof choice.finish_reason === 'string');
       if (type === 'response.reasoning_summary_text.delta') await attempt.write({ type: 'reasoning-delta', delta });
       if (type === 'response.function_call_arguments.delta') attempt.received(delta?.length);

@@ -1,4 +1,5 @@
 /** `skein status` for a cluster: its nodes, partitions, queues, halts, budgets and policy. */
+import { estimateSuffix } from '../../../core/kernel/cost-estimate.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import type { FleetStatus, NodeRow } from '../../../operations/index.ts';
 import { bytes, type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
@@ -53,9 +54,9 @@ function budgetLines({ budget, agents }: FleetStatus['flow']['status'], style: S
   return rows.length === 0 ? [] : [style.paint('strong', 'spending'), ...table(style, rows, [0])];
 }
 
-function budgetText({ limit, used, exhausted }: BudgetStatus): string {
+function budgetText({ limit, used, exhausted, isEstimate }: BudgetStatus): string {
   const amount = (unit: 'usd' | 'tokens', name: string): string =>
     `${used[unit]}${limit?.[unit] === undefined ? '' : ` of ${limit[unit]}`} ${name}`;
   const window = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
-  return `${amount('usd', 'USD')}, ${amount('tokens', 'tokens')}${window}${exhausted ? ': exhausted' : ''}`;
+  return `${amount('usd', 'USD')}${estimateSuffix({ isEstimate })}, ${amount('tokens', 'tokens')}${window}${exhausted ? ': exhausted' : ''}`;
 }

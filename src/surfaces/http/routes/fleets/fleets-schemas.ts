@@ -14,8 +14,9 @@ const Texts = Type.Array(Text);
 const MaybeText = orNull(Text);
 const MaybeCount = orNull(Count);
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
+const isEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
-export const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count) }, { title: 'TimelineCost' });
+export const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count), isEstimate }, { title: 'TimelineCost' });
 /** The results of one version during a canary release: first attempts, failed ones, and those over the latency target. */
 const Tally = Type.Object({ attempts: Count, failed: Count, late: Count }, { title: 'CanaryTally' });
 
@@ -26,6 +27,7 @@ const Budget = orNull(
       used: Spend,
       total: Spend,
       reserved: Type.Optional(Spend),
+      isEstimate,
       exhausted: Type.Boolean(),
       resumesAt: MaybeCount,
     },
@@ -183,7 +185,7 @@ const Event = Type.Object(
     status: Text,
     detail: Text,
     error: Type.Optional(Thrown),
-    usage: orNull(Spend),
+    usage: orNull(Cost),
     ledger: Text,
     entry: MaybeCount,
     value: orNull(Value),

@@ -2,6 +2,7 @@
  * The Agents tab of a fleet: a table of its agents with their counts and budgets, the graph of their messages, and their
  * canaries.
  */
+import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   type Column,
   formatDollars,
@@ -126,7 +127,7 @@ function renderBudget({ budget }: Agent): View | null {
   if (budget?.limit == null) return null;
   const { limit, used, exhausted, resumesAt } = budget;
   const parts = [
-    limit.usd === undefined ? [] : `${formatDollars(used.usd)} of ${formatDollars(limit.usd)}`,
+    limit.usd === undefined ? [] : `${formatDollars(used.usd)}${estimateSuffix(budget)} of ${formatDollars(limit.usd)}`,
     limit.tokens === undefined ? [] : `${formatInteger(used.tokens)} of ${formatInteger(limit.tokens)} tokens`,
   ];
   return (

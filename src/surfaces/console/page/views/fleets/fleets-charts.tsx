@@ -1,4 +1,5 @@
 /** Charts of the throughput, latency, failures and spending of a fleet or one of its agents over time. */
+import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import { TimeChart } from '../../components/time-chart.tsx';
 import {
   endpoint,
@@ -23,7 +24,7 @@ const RANGES = [
   ['30d', 'Last 30 days'],
 ] as const;
 
-export function Charts({ fleet: { name, agents, notes: fleetNotes } }: { readonly fleet: Fleet }): View {
+export function Charts({ fleet: { name, agents, budget, notes: fleetNotes } }: { readonly fleet: Fleet }): View {
   const { range = '1h', agent } = useQuery();
   const series = useLive(endpoint('/fleets/{fleet}/series', { fleet: name, range, agent }));
   const dateFormat = range === '1h' ? {} : ({ month: 'short', day: 'numeric' } as const);
@@ -65,7 +66,7 @@ export function Charts({ fleet: { name, agents, notes: fleetNotes } }: { readonl
           />
           <TimeChart
             {...common}
-            title="Spend"
+            title={`Spend${estimateSuffix(budget ?? {})}`}
             href={link('/spending', { fleet: name, agent })}
             format={unit === 'usd' ? formatDollars : formatInteger}
             series={[{ name: unit === 'usd' ? 'spent' : unit, tone: 'ok', value: (one) => one[unit] }]}

@@ -1,4 +1,5 @@
 /** The page of one fleet or flow: its key figures, and tabs for its agents, messages, users and cluster. */
+import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   type Column,
   formatDollars,
@@ -114,7 +115,7 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
     const share = maximum === 0 ? 1 : used[unit] / maximum;
     return [{ label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) }];
   };
-  return [...stat('Budget', 'usd', formatDollars), ...stat('Token budget', 'tokens', formatInteger)];
+  return [...stat(`Budget${estimateSuffix(budget)}`, 'usd', formatDollars), ...stat('Token budget', 'tokens', formatInteger)];
 }
 
 function formatBytes(bytes: number): string {

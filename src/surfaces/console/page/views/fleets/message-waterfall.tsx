@@ -3,6 +3,7 @@
  * lane is one row of the chart, and a bar is a period within a lane. Here a *run* is one execution of a handler.
  */
 /// <reference lib="es2024.collection" />
+import { estimateFlag, estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import { agentName, operationName } from '../../../../../core/structures/plain-names.ts';
 import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, escapeInvisible } from '../../ui.ts';
 import { shortType, stateTone } from './fleets-parts.tsx';
@@ -26,7 +27,7 @@ export function mergeRuns(events: readonly Span[]): Span[] {
       const last = runs.at(-1)!;
       if (runs.length === 1) return { ...first, id };
       const sum = (field: 'usd' | 'tokens'): number => runs.reduce((total, { cost }) => total + (cost?.[field] ?? 0), 0);
-      const cost = runs.some((run) => run.cost) ? { usd: sum('usd'), tokens: sum('tokens') } : undefined;
+      const cost = runs.some((run) => run.cost) ? { usd: sum('usd'), tokens: sum('tokens'), ...estimateFlag(runs.map((run) => run.cost)) } : undefined;
       const durationMs = last.durationMs === null ? null : last.at + last.durationMs - first.at;
       return { ...first, ...last, id, name: first.name, at: first.at, durationMs, cost, runs };
     },
@@ -49,7 +50,7 @@ export function buildLanes(
     const childSpans = children.get(id) ?? [];
     const notes = [
       !ORDINARY_STATUSES.includes(status) && status.replace('-', ' '),
-      (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd),
+      (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd) + estimateSuffix(cost!),
     ];
     // A message that still waits for its first attempt gets a bar without an end.
     const isUnstarted = kind === 'message' && childSpans.length === 0 && waits.some(({ message }) => message === id);
@@ -81,9 +82,9 @@ export function spanLabels({ kind, name, agent, model }: Span): { readonly kind:
   };
 }
 
-export function formatCost({ usd, tokens, outputTokens }: Cost): string {
+export function formatCost({ usd, tokens, outputTokens, isEstimate }: Cost): string {
   const output = outputTokens === undefined ? '' : ` (${outputTokens.toLocaleString('en')} output)`;
-  return [usd > 0 && formatDollars(usd), plural(tokens, 'token') + output].filter(Boolean).join(' · ');
+  return [usd > 0 && formatDollars(usd) + estimateSuffix({ isEstimate }), plural(tokens, 'token') + output].filter(Boolean).join(' · ');
 }
 
 export function deadline(at: number): View {

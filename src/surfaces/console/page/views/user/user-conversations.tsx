@@ -1,4 +1,5 @@
 /** An end user's conversations: the list of them, the turns of one, and the whole prompt of a model call. */
+import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   Badge,
   Clipped,
@@ -104,7 +105,7 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
           {status !== 'waiting' && escapeInvisible(detail)}
         </span>
       );
-    const label = `${escapeInvisible(name)}${cost ? ` · ${formatDollars(cost.usd)}` : ''}${status === 'completed' ? '' : ` · ${status}`}`;
+    const label = `${escapeInvisible(name)}${cost ? ` · ${formatDollars(cost.usd)}${estimateSuffix(cost)}` : ''}${status === 'completed' ? '' : ` · ${status}`}`;
     // A model call without a recorded prompt, such as the one that extracts memories, has nothing to open.
     return hasPrompt !== true ? (
       <span class="dim">{kind === 'model' ? `model call ${label}` : label}</span>
