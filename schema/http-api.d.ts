@@ -2720,6 +2720,7 @@ export interface components {
         };
         /** FleetBudget */
         readonly FleetBudget: {
+            readonly isEstimate?: true;
             readonly limit: {
                 readonly tokens?: number;
                 readonly usd?: number;
@@ -4541,6 +4542,7 @@ export interface components {
         };
         /** TimelineCost */
         readonly TimelineCost: {
+            readonly isEstimate?: true;
             readonly tokens: number;
             readonly usd: number;
             readonly outputTokens?: number;

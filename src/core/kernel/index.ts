@@ -58,5 +58,5 @@ export { shellWord, singleQuoted } from './shell-quote.ts';
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
 export type { isJson } from './is-json.ts';
-export type { estimateFlag, formatSpending } from './cost-estimate.ts';
+export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
 export type { shortenNote } from './shorten-note.ts';

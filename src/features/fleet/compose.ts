@@ -22,7 +22,7 @@ import { withWork } from '../flow/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
-  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'expiresOutputs'
+  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs'
 > {
   readonly shared: SharedFlowOptions;
 }

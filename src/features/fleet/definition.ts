@@ -124,6 +124,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
     expiresOutputs: shared.keepOutputs === undefined,
     hasBudget: shared.budget !== undefined,
+    hasDollarBudget: shared.budget?.usd !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),

@@ -198,7 +198,12 @@ export { openStream } from './streams/stream-reader.ts';
 export { openSigner, type Operator } from './approvals/signer.ts';
 export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspection/inspect.ts';
-export type { A_PRICE, CallUsage, ModelPricing, modelSpend, withBasis } from './definition/usage.ts';
+export type { A_PRICE, CallUsage, ModelPricing, describeReport, modelSpend, spendDetails } from './definition/usage.ts';
+export type { CallEstimator } from './spending/call-estimates.ts';
+export type { currentObserver, ObservedCalls, unobserved, UsageAccount } from './spending/observed-calls.ts';
+export type { agentsUsage } from './spending/openai-agents-calls.ts';
+export type { toModelUsage } from './spending/ai-sdk-calls.ts';
+export type { warnOncePerProcess, warnUnpriced } from './spending/warnings.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './definition/usage.ts';
 export {
   answerHash,

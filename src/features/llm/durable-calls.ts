@@ -14,7 +14,9 @@ import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../f
 import { A_PRICE, asObserved, asSeparate, modelSpend, type ModelUsage, type TokenPrice } from '../flow/definition/usage.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
 import type { CallEstimate } from '../flow/core/limits/budgets.ts';
-import { CallEstimator } from './call-estimates.ts';
+import { CallEstimator } from '../flow/spending/call-estimates.ts';
+import { currentObserver, unobserved, type UsageAccount } from '../flow/spending/observed-calls.ts';
+import { warnOncePerProcess as warnOnce } from '../flow/spending/warnings.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
@@ -23,8 +25,9 @@ import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
-import { countingUsage, unobserved, type UsageAccount } from './tool-usage.ts';
+import { countingUsage } from './tool-usage.ts';
 
+export { warnOnce };
 export { currentStep, type ToolCall } from './tool-step.ts';
 
 adapters.isLoaded = true;
@@ -114,8 +117,6 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
   toolSteps: anObject,
 };
 
-const warned = new Set<string>();
-
 /**
  * Whether a stored approval request is the one that the user sees as `approvalId`. They are matched by the tool call's number,
  * which `authorize` appends to both the id and the reason.
@@ -177,6 +178,8 @@ export class DurableCalls {
    */
   async model<T>(call: ModelCall<T>): Promise<T> {
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
+    // Only the AI SDK's models have a provider.
+    if (call.provider !== undefined && call.kind !== 'image') currentObserver()?.handOver(call.model);
     const price = this.#findPrice(call);
     const step = call.step ?? enclosingTool(this.#ctx)?.step;
     const estimator = new CallEstimator(this.#ctx.runtime, { ...call, price });
@@ -412,10 +415,4 @@ function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: Model
 /** The length of a stored response, without the parts that only describe how it was sent. */
 function answerChars(output: unknown): number {
   return JSON.stringify((output as { readonly content?: unknown } | null)?.content ?? output).length;
-}
-
-export function warnOnce(message: string): void {
-  if (warned.has(message)) return;
-  warned.add(message);
-  process.emitWarning(message, 'SkeinWarning');
 }

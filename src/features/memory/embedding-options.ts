@@ -1,5 +1,6 @@
 /** The memory options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
+import { modelSource } from '../../shared/llm/model-source.ts';
 import { loadModel, localProvider, localReranker } from './io/models/local-models.ts';
 import type { Rerank } from './io/recall/rerank.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';
@@ -16,7 +17,7 @@ export interface EmbeddingsOptions {
   readonly model: string | EmbeddingModel;
   /** Sent to `url` as a bearer token. It is never stored or printed. */
   readonly apiKey?: string | undefined;
-  /** The price in US dollars, for a fleet's budget. Without it, only tokens count. With 0, the model is outside the budget. */
+  /** The price in US dollars, for a fleet's budget. With 0, the model is outside the budget. Default: the list price. */
   readonly usdPerMillionTokens?: number;
   /** How long a recall waits for the model before it uses keywords only, in milliseconds. Default: 5,000; at most 20,000. */
   readonly timeoutMs?: number;
@@ -122,6 +123,10 @@ export function embedderOptions(embeddings: Embeddings = fromEnvironment(process
   return {
     provider: 'local' in options ? localProvider(options.local) : createProvider(options),
     usdPerMillionTokens: 'local' in options ? 0 : options.usdPerMillionTokens,
+    source:
+      'local' in options
+        ? { model: '' }
+        : { ...modelSource(options.model), ...(options.url && { baseUrl: String(options.url) }) },
     timeoutMs,
     queryPrefix,
     documentPrefix,

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { memory } from '../../../core/contracts/index.ts';
-import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
+import { ClosedError } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { NonRetryableError } from '../../flow/index.ts';
@@ -17,6 +17,7 @@ import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { fleetHaltScopes, memoryHost } from '../names.ts';
 import { type Caller, MEMORY_AGENT, type RecallStore } from './context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
+import { embeddingBudget } from './embedding-budget.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import type { UserMemory } from '../users/node-data.ts';
@@ -29,30 +30,11 @@ const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which the memory 
 const DEFAULT_SCOPES = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
 /** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
-export function limitedMemoryOptions(
-  { name, hasBudget, memoryOptions }: FleetDefinition,
-  flow: Promise<AgentCalls>,
-): Partial<MemoryOptions> {
-  let pendingCharges: Promise<unknown> = Promise.resolve();
+export function limitedMemoryOptions(fleet: FleetDefinition, flow: Promise<AgentCalls>): Partial<MemoryOptions> {
+  const { name, memoryOptions } = fleet;
   const embeddingLimits: MemoryOptions['embeddingLimits'] = {
     haltScopes: [...fleetHaltScopes(name), `agent/${MEMORY_AGENT}`, `agent/${name}:${MEMORY_AGENT}`],
-    async refusal() {
-      if (!hasBudget) return null;
-      await pendingCharges;
-      return (await (await flow).status()).budget?.exhausted === true ? `the budget of the fleet ${name} is exhausted` : null;
-    },
-    charge(model, spend) {
-      const entry = { embedded_with: model, usage: spend };
-      const written = flow
-        .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, details: { model }, entry }, randomUUID()))
-        .catch((error: unknown) =>
-          process.emitWarning(
-            `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${errorMessage(error)}`,
-            'SkeinWarning',
-          ),
-        );
-      pendingCharges = pendingCharges.then(() => written);
-    },
+    reserve: embeddingBudget(fleet, async (charge) => (await flow).charge({ ...charge, key: `${MEMORY_AGENT}/` }, randomUUID())),
   };
   return { ...memoryOptions(), embeddingLimits };
 }

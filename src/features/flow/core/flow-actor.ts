@@ -402,10 +402,9 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       // Only the journals of earlier releases contain this message.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === ChargeIntent.type) {
-      const { key, spend, details, entry } = data as Charge;
-      out.answer(this.#runs.accounting.findShortage(key, spend ?? {}, context.now));
+      const { entry } = data as Charge;
       if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
-      if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend, ...(details && { details }) }, context, out);
+      out.answer(this.#runs.accounting.charge(data as Charge, context.now, out));
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
       const outcome = this.#signal(id, name, value as Json, out);

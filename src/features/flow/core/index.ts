@@ -33,6 +33,7 @@ export {
 export {
   type Charge,
   ChargeIntent,
+  RESERVED_BY_OTHERS,
   type Budget,
   type BudgetStatus,
   findInvalidBudget,

@@ -13,7 +13,7 @@ import type { Amount, Spend } from './limits/budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { readLane } from './partitions/layout.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
-import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './handlers/steps.ts';
+import { type Failure, STEP_TABLE, type StepEntry, stepKey, type UnreportedCalls } from './handlers/steps.ts';
 import type { ThreadPlace } from './threads.ts';
 import type { Effects } from './tables.ts';
 
@@ -101,8 +101,9 @@ export class ItemRecord {
   wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
   /** The number of `ctx.spend` calls outside steps that this attempt has reported, so that a replay does not count them again. */
   spends: number | undefined = undefined;
+  declare unreported?: UnreportedCalls | undefined;
   /** What its runs have spent, for the ledger. */
-  usage: { readonly tokens: number; readonly usd: number } | undefined = undefined;
+  usage: { readonly tokens: number; readonly usd: number; readonly isEstimate?: true } | undefined = undefined;
   /** The spending that counts against `maxCostUsd`. Unlike `usage`, it is kept when a dead letter is retried. */
   declare spentUsd?: number;
   /** The id under which its result is stored. */

@@ -34,6 +34,8 @@ export interface TokenPrice {
 export interface CallUsage extends ModelUsage {
   readonly raw?: unknown;
   readonly providerMetadata?: unknown;
+  /** The cost that the application states. */
+  readonly usd?: number | undefined;
 }
 
 /** A model, with the user's price for it. */
@@ -54,7 +56,7 @@ export const A_PRICE: OptionRule = is.shape<TokenPrice>({
 
 /**
  * The tokens and cost of an AI SDK call, for `ctx.spend`. A count that the provider does not report is 0, and so is the cost
- * without a price.
+ * without a price. Skein counts the SDK's calls in a step by itself, so this is only needed to replace the list price.
  *
  * @throws InvalidOptionError if `usage` is not a usage object, or a count or price is not a number of at least 0.
  * @example
@@ -89,10 +91,14 @@ export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate =
     cacheWrite: price.cacheWritePerMillion,
   };
 
-  const cost = priceCall({ model, provider, baseUrl, tokens: counts, rates, reportedUsd: reportedCost(usage) });
+  const cost = priceCall({ model, provider, baseUrl, tokens: counts, rates, reportedUsd: usage.usd ?? reportedCost(usage) });
   const names = { ...(model && { model }), ...(provider && { provider }) };
   const report = { tokens, inputTokens: input, outputTokens: output, usd: cost?.usd ?? 0, ...names };
-  withBasis(report, { hasPrice: cost !== null, isEstimate: isEstimate || cost?.isEstimate === true });
+  bases.set(report, {
+    hasPrice: cost !== null,
+    isUserPrice: price !== undefined,
+    isEstimate: isEstimate || cost?.isEstimate === true,
+  });
   return report;
 }
 
@@ -116,12 +122,13 @@ export interface StepSpending {
   /** From the step's own `ctx.spend`. */
   reported?: Required<Spend>;
   /** The tokens of observed calls that had no price, and the model of the last such call. */
-  unpriced?: { readonly tokens: number; readonly model: string | undefined };
+  unpriced?: { readonly tokens: number; readonly model?: string };
 }
 
 interface Basis {
   readonly hasPrice: boolean;
-  readonly isEstimate?: boolean;
+  readonly isUserPrice: boolean;
+  readonly isEstimate: boolean;
 }
 
 const NOTHING: Required<Spend> = { tokens: 0, usd: 0 };
@@ -140,10 +147,14 @@ export function asSeparate(report: SpendReport): SpendReport {
   return report;
 }
 
-/** Notes whether a report's model has a price, which may be zero, and whether its tokens were estimated. */
-export function withBasis(report: SpendReport, basis: Basis): SpendReport {
-  bases.set(report, basis);
-  return report;
+/** Who has made a report, and where its cost comes from. */
+export function describeReport(report: SpendReport): {
+  readonly source: 'observed' | 'separate' | 'reported';
+  readonly isPriced: boolean;
+  readonly isUserPrice: boolean;
+} {
+  const { hasPrice = false, isUserPrice = false } = bases.get(report) ?? {};
+  return { source: sources.get(report) ?? 'reported', isPriced: hasPrice || (report.usd ?? 0) > 0, isUserPrice };
 }
 
 /**
@@ -151,14 +162,14 @@ export function withBasis(report: SpendReport, basis: Basis): SpendReport {
  * has observed without a price, their tokens are no longer unpriced. Updates `step`.
  */
 export function spendDetails(step: StepSpending | null, report: SpendReport, spend: Required<Spend>): SpendDetails {
-  const { hasPrice = false, isEstimate = false } = bases.get(report) ?? {};
+  const { isEstimate = false } = bases.get(report) ?? {};
   const { tokens: pending = 0, model: observedModel } = step?.unpriced ?? {};
-  const isPriced = hasPrice || (report.usd ?? 0) > 0;
-  const isObserved = sources.get(report) === 'observed';
+  const { source, isPriced } = describeReport(report);
+  const isObserved = source === 'observed';
   const covered = isPriced && !sources.has(report) ? Math.min(pending, acceptSpend(report).tokens - spend.tokens) : 0;
   const model = covered > 0 ? observedModel : report.model;
-  if (step !== null && covered > 0) step.unpriced = { tokens: pending - covered, model };
-  if (step !== null && isObserved && !isPriced) step.unpriced = { tokens: pending + spend.tokens, model };
+  if (step !== null && covered > 0) step.unpriced = { tokens: pending - covered, ...(model && { model }) };
+  if (step !== null && isObserved && !isPriced) step.unpriced = { tokens: pending + spend.tokens, ...(model && { model }) };
   const unpricedTokens = isPriced ? 0 - covered : spend.tokens;
   return { ...(model && { model: model.toWellFormed() }), ...(isEstimate && { isEstimate }), unpricedTokens };
 }

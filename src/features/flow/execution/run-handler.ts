@@ -29,7 +29,7 @@ import { aContract, referencedBlob, type Contract } from '../../../core/protocol
 import { ActivityError, InterruptedError } from '../../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from '../client/callbacks.ts';
 import { findRethrown, type RethrownFailure } from './caught-failures.ts';
-import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from '../definition/context.ts';
+import type { AgentContext, AgentRuntime, Callback, SignalOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
   type Budget,
@@ -63,7 +63,10 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from '../storage/state-text.ts';
-import { acceptSpend, spendDetails, withoutOverlap } from '../definition/usage.ts';
+import { acceptSpend } from '../definition/usage.ts';
+import { observeSdks } from '../spending/observe-sdks.ts';
+import { RunSpending } from '../spending/run-spending.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
@@ -157,7 +160,7 @@ class HandlerRun implements SuspendedRun {
   /** Whether the state was read from the key that an older record format used, and has to move. */
   #isFormerState = false;
   #newState: Json | undefined = undefined;
-  #spendCount = 0;
+  readonly #spending: RunSpending;
   #randomCount = 0;
   /**
    * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
@@ -202,8 +205,10 @@ class HandlerRun implements SuspendedRun {
       stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => execution.items.running?.id);
     const environment = (): RunEnvironment => this.#environment;
     const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
+    this.#spending = new RunSpending(execution, environment, () => this.#payload);
+    observeSdks();
     this.#operations = new Operations(
-      { execution, publisher, environment, payload, idempotencyKey, retry: agent.plan.retry },
+      { execution, publisher, spending: this.#spending, environment, payload, idempotencyKey, retry: agent.plan.retry },
       this.#causedWork,
     );
   }
@@ -271,10 +276,11 @@ class HandlerRun implements SuspendedRun {
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
       if (this.#canContinue && this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN) flow.keep(this);
-      return { ...end.outcome, spends: this.#spendCount };
+      return { ...end.outcome, ...this.#spending.progress };
     }
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
-    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, spends: this.#spendCount }; // `seen: -1`: run again at once
+    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress }; // `seen: -1`: run again at once
+    this.#spending.checkPrices();
     const outcome = await this.#complete(end.value);
     if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
     io.signal.throwIfAborted();
@@ -405,7 +411,7 @@ class HandlerRun implements SuspendedRun {
       write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
       setStatus: (status) => this.#publisher.setStatus(operations.steps.scope?.output, status),
       setAttributes: (changes) => this.#publisher.setAttributes(operations.steps.scope?.output, changes),
-      spend: (spend) => this.#spend(spend),
+      spend: (spend) => this.#spending.report(this.#operations.steps.scope, spend),
       act: () => needsFleet('act', 'mesh'),
       cascade: () => needsFleet('cascade', 'mesh'),
       gather: () => needsFleet('gather', 'mesh'),
@@ -483,30 +489,6 @@ class HandlerRun implements SuspendedRun {
   }
 
   /**
-   * Implements `ctx.spend`. A replay repeats the calls outside steps that earlier runs have made. `payload.spends` counts those,
-   * and they are skipped so that nothing is charged twice.
-   */
-  #spend(report: SpendReport): void {
-    const { scope } = this.#operations.steps;
-    const spend = scope === null ? acceptSpend(report) : withoutOverlap(scope, report);
-    const isCounted = spend.tokens === 0 && acceptSpend(report).tokens > 0;
-    const details = isCounted ? { ...report, inputTokens: undefined, outputTokens: undefined } : report;
-    const { spends = 0, compensating } = this.#payload;
-    const { outputTokens } = details;
-    if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
-    if (scope?.budget !== undefined) scope.budget.hasSpent = true;
-    void this.#execution.send({
-      do: 'spend',
-      spend,
-      details: spendDetails(scope, report, spend),
-      ...(scope && { at: scope.output.at }),
-      ...(scope?.budget && { attemptId: scope.budget.id }),
-      ...(outputTokens !== undefined && { outputTokens }),
-    });
-    this.#environment.flow?.trace?.spend({ ...details, ...spend });
-  }
-
-  /**
    * The extra operations of a metered agent. Such an agent pays for long-running work that outlives an attempt, so it commits its
    * state and spending (a `checkpoint`) while it runs. See `meter.ts`.
    */
@@ -524,7 +506,7 @@ class HandlerRun implements SuspendedRun {
           do: 'checkpoint',
           state,
           parts: this.#storedState.parts,
-          spend: acceptSpend(spend),
+          spend: { ...acceptSpend(spend), ...estimateFlag([details]) },
           details,
           notes,
         } as const;

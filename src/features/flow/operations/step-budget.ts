@@ -4,7 +4,7 @@
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import type { CallEstimate } from '../core/limits/budgets.ts';
+import type { CallEstimate, Spend, SpendDetails } from '../core/limits/budgets.ts';
 import type { Execution } from '../execution/execution.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { asFinal } from '../failures.ts';
@@ -25,6 +25,8 @@ export class StepBudget {
   readonly #environment: RunEnvironment;
   /** The ids of the reservations that are not settled. */
   readonly #open = new Set<string>();
+  /** Set while the cost of finished calls is reserved instead of charged. */
+  #chargeIncurred: (() => void) | null = null;
   #calls = 0;
   #waiting = 0;
   #hasEnded = false;
@@ -44,6 +46,7 @@ export class StepBudget {
     const id = `${this.id}.${(this.#calls += 1)}`;
     const amounts = estimate();
     if (!(await this.#tryReserve(id, amounts, isOptional))) {
+      this.#chargeIncurred?.();
       this.#waiting += 1;
       this.#updateTimeLimits();
       try {
@@ -56,9 +59,24 @@ export class StepBudget {
     return (isInterrupted = false) => this.#settle(id, isInterrupted);
   }
 
+  /** Reserves the cost of finished calls. `charge` is called before the step waits, or steps could wait for each other forever. */
+  holdIncurred(amount: Required<Spend>, details: SpendDetails, charge: () => void): void {
+    if (this.#hasEnded || this.#open.has(this.id)) return;
+    if (this.#waiting > 0 || amount.tokens === 0) return charge();
+    this.#chargeIncurred = charge;
+    const pending = { id: `${this.id}.0`, expected: amount, details };
+    void this.#execution.send({ do: 'reserve', ceiling: amount, pending, isIncurred: true });
+  }
+
+  releaseIncurred(): void {
+    if (this.#chargeIncurred !== null) void this.#execution.send({ do: 'settle', id: `${this.id}.0` });
+    this.#chargeIncurred = null;
+  }
+
   /** Call when the step's function has ended, or has been given up. */
   end(isInterrupted: boolean): void {
     this.#hasEnded = true;
+    this.#chargeIncurred?.();
     for (const id of this.#open) this.#settle(id, isInterrupted && !(id === this.id && this.hasSpent));
   }
 

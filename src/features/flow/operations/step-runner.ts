@@ -44,7 +44,7 @@ import type { Publisher, StepOutput } from '../streams/publisher.ts';
 import { retryPolicy } from '../definition/retry-options.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { withSignal } from '../execution/run-signal.ts';
-import type { StepSpending } from '../definition/usage.ts';
+import type { RunSpending, SpendingStep } from '../spending/run-spending.ts';
 import { decodeValue, encodeValue, readableValue } from '../storage/values.ts';
 
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
@@ -57,20 +57,20 @@ const NOTED_CHARS_MAX = 60_000;
 export type StepFunction = (step: Step) => unknown;
 
 /** The step whose function is running. */
-export interface StepScope extends StepSpending {
+export interface StepScope extends SpendingStep {
   readonly runner: StepRunner;
   readonly name: string;
   readonly step: Step;
   readonly output: StepOutput;
-  /** Set if a budget covers the step. */
-  readonly budget: StepBudget | undefined;
   /** How many deterministic random values the step has drawn. */
   draws: number;
+  readonly spending: RunSpending;
 }
 
 export interface StepRunnerOptions {
   readonly execution: Execution;
   readonly publisher: Publisher;
+  readonly spending: RunSpending;
   readonly environment: () => RunEnvironment;
   readonly payload: Pick<AgentPayload, 'named' | 'repeat' | 'run'>;
   /** The idempotency key of the message. */
@@ -108,6 +108,11 @@ export function noteStepInput(input: (() => unknown) | undefined, model?: ModelN
 export function failRunningStep(error: Error): void {
   const scope = stepScopes.getStore();
   scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
+}
+
+/** The step in whose asynchronous context the caller is, even if it has ended. */
+export function currentScope(): StepScope | undefined {
+  return stepScopes.getStore();
 }
 
 /** The step whose function is running, and its position in the step log. */
@@ -334,13 +339,16 @@ export class StepRunner {
       const elapsed = (): number => Math.max(0, environment.now() - startedAt);
       const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
       const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
+      const scopes: StepScope[] = [];
       this.running += 1;
       try {
-        value = await this.#callStepFunction(plan, attempt, environment, output, budget);
+        value = await this.#callStepFunction(plan, attempt, environment, output, budget, scopes);
+        for (const scope of scopes) scope.spending.endStep(scope, true);
         budget?.end(false);
         tookMs = elapsed();
       } catch (thrown) {
         budget?.end(environment.io.signal.aborted || execution.isAbandoned(operation.at));
+        for (const scope of scopes) scope.spending.endStep(scope, false);
         tookMs = elapsed();
         // Keep what a cancelled step has written, like the partial answer of a chat that the user has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
@@ -389,13 +397,14 @@ export class StepRunner {
     else send();
   }
 
-  /** Calls the step's function within its scope, tracing span and time limit. */
+  /** Calls the step's function within its scope, tracing span and time limit. Adds the scope of each call to `scopes`. */
   #callStepFunction(
     { name, run, idempotencyKey, timeoutMs, estimate, isOptional }: StepPlan,
     attempt: number,
     environment: RunEnvironment,
     output: StepOutput,
     budget: StepBudget | undefined,
+    scopes: StepScope[],
   ): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
@@ -420,7 +429,11 @@ export class StepRunner {
               }
             })
         : run;
-    const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, budget, draws: 0 }, runReserved, step);
+    const scoped = (): unknown => {
+      const scope = { runner: this, name, step, output, budget, draws: 0, spending: this.#options.spending };
+      scopes.push(scope);
+      return stepScopes.run(scope, runReserved, step);
+    };
     const call = (): Promise<unknown> =>
       environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();

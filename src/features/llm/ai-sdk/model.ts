@@ -6,6 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LanguageModel, wrapProvider } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
+import { toModelUsage } from '../../flow/spending/ai-sdk-calls.ts';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import type { ChangedTools } from './changed-tools.ts';
@@ -17,7 +18,6 @@ import {
   readStream,
   readWhole,
   type Response,
-  toModelUsage,
   toParts,
 } from './responses.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';

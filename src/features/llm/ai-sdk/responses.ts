@@ -4,7 +4,7 @@
  */
 import type { wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { CallUsage } from '../../flow/definition/usage.ts';
+import { toModelUsage } from '../../flow/spending/ai-sdk-calls.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse, isModelRetryable } from '../retries.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';
@@ -34,11 +34,6 @@ export interface Response extends Output {
 export interface ChunkTimeouts {
   readonly firstChunkMs?: number | undefined;
   readonly chunkMs?: number | undefined;
-}
-
-export function toModelUsage({ inputTokens: input, outputTokens, raw }: Output['usage'], providerMetadata?: unknown): CallUsage {
-  const inputTokenDetails = { cacheReadTokens: input.cacheRead, cacheWriteTokens: input.cacheWrite };
-  return { inputTokens: input.total, outputTokens: outputTokens.total, inputTokenDetails, raw, providerMetadata };
 }
 
 export async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Response> {

@@ -15,6 +15,7 @@ import { withoutStandIns } from './changed-tools.ts';
 import { plainRun } from './nested-runs.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
+import { agentsUsage } from '../../flow/spending/openai-agents-calls.ts';
 import { modelSource } from '../../../shared/llm/model-source.ts';
 
 type Response = Omit<ModelResponse, 'usage'> & { readonly usage: object };
@@ -211,10 +212,7 @@ async function readStream(
 }
 
 export function toModelUsage(reported: object): ModelUsage {
-  const { inputTokens, outputTokens, totalTokens, inputTokensDetails } = new (sdk().Usage)(reported);
-  const sum = (key: string): number => inputTokensDetails.reduce((total, details) => total + (details[key] ?? 0), 0);
-  const inputTokenDetails = { cacheReadTokens: sum('cached_tokens'), cacheWriteTokens: sum('cache_write_tokens') };
-  return { inputTokens, outputTokens, totalTokens, inputTokenDetails };
+  return agentsUsage(new (sdk().Usage)(reported));
 }
 
 /** A copy of the request whose failure is not reported to the SDK's run. The model then attaches its usage to the error. */

@@ -12,7 +12,7 @@ import type { ApprovalState } from '../approval-decision.ts';
 import type { Attributes } from '../input-options.ts';
 import { BROKER_AGENT, type FlowAgent } from '../plan.ts';
 import type { StateChange, StatePart } from '../state.ts';
-import type { Leftovers, Operation, StepEntry } from './steps.ts';
+import type { Leftovers, Operation, StepEntry, UnreportedCalls } from './steps.ts';
 
 /** A message in a flow. */
 export interface FlowMessage extends TraceContext {
@@ -76,6 +76,7 @@ export interface AgentPayload {
   readonly callSalt?: string;
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
+  readonly unreported?: UnreportedCalls;
   /** Set if the handler's return value is to be kept. */
   readonly hasResult?: true;
   /**
@@ -130,6 +131,7 @@ export interface Suspended {
   /** The number of log entries that the run has seen, or -1 if the handler has to run again at once. */
   readonly seen: number;
   readonly spends: number;
+  readonly unreported?: UnreportedCalls;
 }
 
 /** The outcome of an activity that the host restarted after a crash: the handler was not called. */

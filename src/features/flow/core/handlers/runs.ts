@@ -222,6 +222,7 @@ export class HandlerRuns {
     if (record.compensating === true) payload.compensating = true;
     if (record.view?.attributes !== undefined) payload.attributes = record.view.attributes;
     if (record.spends !== undefined) payload.spends = record.spends;
+    if (record.unreported !== undefined) payload.unreported = record.unreported;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
     // Only a message with an ordering key can have a state. `former` is the key under which an older release stored it.
@@ -562,12 +563,13 @@ export class HandlerRuns {
    * Suspends an item whose handler can only wait. If an operation has ended since the log entries that the run has `seen`, the
    * item runs again at once.
    */
-  #handleSuspension(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
+  #handleSuspension(item: Item, { waiting, seen, spends, unreported }: Suspended, now: Millis, out: ColdEffects): void {
     const work = this.#workload;
     const { record } = item;
     // A step that waits for its next attempt, or for a budget, does not show that the agent works.
     work.queueFor(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
     record.spends = spends === 0 ? undefined : spends;
+    if (unreported !== undefined) record.unreported = unreported;
     if (item.endedAt > seen) {
       record.wait = 'resumed';
       return work.requeue(item);

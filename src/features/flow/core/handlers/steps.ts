@@ -221,6 +221,12 @@ export type MessageRequest =
       readonly userField?: string;
     };
 
+/** The SDK calls that were counted in a handler's finished steps. A later `ctx.spend` outside a step does not count them again. */
+export interface UnreportedCalls {
+  readonly observed: Required<Spend>;
+  readonly unpriced?: { readonly tokens: number; readonly model?: string };
+}
+
 /** What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model call. */
 export interface BudgetRequest {
   readonly reserve?: Spend;
@@ -267,8 +273,8 @@ export type StepRequest =
     })
   /** Asks whether the budgets allow the operation. If not, it is paused. Only journals of earlier releases have `isOptional`. */
   | (Operation & BudgetRequest & { readonly do: 'admit'; readonly isOptional?: boolean })
-  /** Reserves for a model call inside a running step, if the budgets have room. */
-  | { readonly do: 'reserve'; readonly ceiling: Spend; readonly pending: PendingCost }
+  /** Reserves for a model call inside a running step, if the budgets have room or the cost is already incurred. */
+  | { readonly do: 'reserve'; readonly ceiling: Spend; readonly pending: PendingCost; readonly isIncurred?: true }
   | { readonly do: 'settle'; readonly id: string; readonly isInterrupted?: true }
   | (Operation & {
       readonly do: 'pause';

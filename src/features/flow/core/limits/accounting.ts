@@ -2,6 +2,7 @@
  * Applies all spending limits to the operations of handlers: the budgets of the agent and the flow, the allowance under a `perKey`
  * budget, and `maxCostUsd`. It admits operations, keeps them waiting, and charges what they spend.
  */
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { COMPENSATIONS, type Report } from '../handlers/steps.ts';
 import type { MessageWait, Wait } from '../handlers/waits.ts';
@@ -10,10 +11,22 @@ import { WHOLE } from '../plan.ts';
 import type { ColdEffects, Effects } from '../tables.ts';
 import { anonymousUser } from '../users.ts';
 import type { Workload } from '../workload.ts';
-import { type Budgets, type Spend, type SpendDetails, toAmount, ZERO } from './budgets.ts';
+import {
+  type Budgets,
+  type Charge,
+  type ChargedSpend,
+  RESERVED_BY_OTHERS,
+  type Spend,
+  type SpendDetails,
+  toAmount,
+  ZERO,
+} from './budgets.ts';
 import { covers, subtractAmount } from './key-budget.ts';
 import { awaitsAllowance } from './key-limits.ts';
 import { Reservations } from './reservations.ts';
+
+/** A reservation from outside a handler has no run that ends it if its node dies. This is longer than any embedding request. */
+const OUTSIDE_RESERVATION_MS_MAX = 300_000;
 
 /** The outcome of a `reserve` request. `shortage` describes a limit that has nothing left, even without its reservations. */
 export interface ReservationState {
@@ -25,6 +38,8 @@ export class Accounting {
   readonly reservations: Reservations;
   readonly #workload: Workload;
   readonly #budgets: Budgets;
+  /** The reservations that `charge` has made, by id. */
+  readonly #outside = new Map<string, { readonly key: string; readonly expiresAt: Millis }>();
   /** The time of the actor's last input, for queries. */
   #now: Millis = 0;
 
@@ -34,7 +49,7 @@ export class Accounting {
     this.reservations = new Reservations(budgets, (key, spend, details, now, out) => {
       const [agent = '', message = ''] = key.split('/');
       out.audit({ kind: 'decision', body: { agent, message, estimated_usage: { ...spend } } });
-      this.spend(key, { spend, details }, now, out);
+      this.spend(key, { spend: { ...spend, isEstimate: true }, details }, now, out);
     });
   }
 
@@ -59,11 +74,41 @@ export class Accounting {
   }
 
   /** An allowance and `maxCostUsd` do not delay such a call, because neither grows while its step runs. */
-  reserveInStep(item: Item, { ceiling, pending }: Extract<Report, { do: 'reserve' }>, now: Millis, out: Effects): void {
-    item.hasWaitingCall = !this.#budgets.hasRoom(item.record.agent, now, out);
+  reserveInStep(
+    item: Item,
+    { ceiling, pending, isIncurred }: Extract<Report, { do: 'reserve' }>,
+    now: Millis,
+    out: Effects,
+  ): void {
+    item.hasWaitingCall = isIncurred !== true && !this.#budgets.hasRoom(item.record.agent, now, out);
     if (item.hasWaitingCall) return;
     this.#budgets.holdForCall(item.key, pending.id, ceiling, out);
     this.reservations.store(item.key, { ...pending, slot: pending.id, amount: ceiling }, out);
+  }
+
+  /**
+   * Applies a charge from outside a handler, and returns the reply. A reservation waits only for those of the same key, because a
+   * step that holds one of its own may be waiting for this call.
+   */
+  charge({ key, spend, details, reservation: id, estimate }: Charge, now: Millis, out: Effects): string | null {
+    const shortage = this.findShortage(key, spend ?? {}, now);
+    if (id === undefined || estimate === undefined) {
+      if (spend !== undefined)
+        this.report({ do: 'spend', key, run: 0, spend, ...(details && { details }), ...(id && { attemptId: id }) }, now, out);
+      if (id === undefined) return shortage;
+      this.#outside.delete(id);
+      this.reservations.settle(key, id, false, now, out);
+      return shortage;
+    }
+
+    if (shortage !== null) return shortage;
+    const { tokens, nanoUsd } = this.#budgets.reservedBy(key);
+    if (this.findShortage(key, { tokens: tokens + 1, usd: (nanoUsd + 1) / 1e9 }, now) !== null) return RESERVED_BY_OTHERS;
+    const { ceiling, ...cost } = estimate;
+    this.#outside.set(id, { key, expiresAt: now + OUTSIDE_RESERVATION_MS_MAX });
+    this.#budgets.holdForCall(key, id, ceiling, out);
+    this.reservations.store(key, { ...cost, id, slot: id, amount: ceiling }, out);
+    return null;
   }
 
   /** Call after each input. Wakes the handlers whose operations fit into their budgets now. */
@@ -71,6 +116,8 @@ export class Accounting {
     const { lines, waits, items } = this.#workload;
     this.#now = now;
     this.reservations.chargeOrphans(now, out);
+    for (const [id, { key, expiresAt }] of this.#outside)
+      if (expiresAt <= now && this.#outside.delete(id)) this.reservations.settle(key, id, true, now, out);
     if (!this.#budgets.takeChange()) return;
     for (const agent of lines.keys()) {
       if (this.#budgets.isPaused(agent, now, out)) continue;
@@ -110,7 +157,7 @@ export class Accounting {
   /** Charges every account of the item, which need not exist. */
   spend(
     key: string,
-    { spend, details }: { readonly spend: Spend; readonly details?: SpendDetails | undefined },
+    { spend, details }: { readonly spend: ChargedSpend; readonly details?: SpendDetails | undefined },
     now: Millis,
     out: Effects,
   ): void {
@@ -128,7 +175,11 @@ export class Accounting {
     if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined)
       item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
-    item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
+    item.record.usage = {
+      tokens: before.tokens + tokens,
+      usd: Math.round((before.usd + usd) * 1e9) / 1e9,
+      ...estimateFlag([item.record.usage, spend]),
+    };
     this.#workload.items.save(item);
   }
 

@@ -12,6 +12,7 @@
  * An agent with `isMetered` is an exception: an exhausted budget does not pause it. Only those of its steps that reserve an
  * amount have to wait, and they may be granted less than they ask for.
  */
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { type Budget, WHOLE } from '../plan.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
@@ -41,6 +42,11 @@ export interface Spend {
   readonly tokens?: number;
   /** The cost in US dollars. Default: 0. */
   readonly usd?: number;
+}
+
+/** Accounts take the mark from here and not from `SpendDetails`, so that the journals of earlier releases replay unchanged. */
+export interface ChargedSpend extends Spend {
+  readonly isEstimate?: true;
 }
 
 /** What the daily records of spending keep besides the amount. */
@@ -82,7 +88,13 @@ export interface Charge {
   readonly entry?: unknown;
   /** A reference to a blob, which is then kept for as long as the journal has this input. */
   readonly blob?: unknown;
+  /** The id of a reservation. With `estimate` the charge makes it, and otherwise settles it. */
+  readonly reservation?: string;
+  readonly estimate?: CallEstimate;
 }
+
+/** The reply to a reservation that may fit once others are settled. */
+export const RESERVED_BY_OTHERS = 'the rest of the budget is reserved';
 
 export const ChargeIntent: Contract<Charge> = defineContract(
   'skein.intent.charge.v1',
@@ -105,6 +117,8 @@ export interface BudgetStatus {
   readonly total: Required<Spend>;
   /** What running steps have reserved. Absent if they have reserved nothing. */
   readonly reserved?: Required<Spend>;
+  /** Present if the cost in `total` includes an estimate, such as a list price. */
+  readonly isEstimate?: true;
   /** Whether a limit is reached, so that no handler, step or call starts. */
   readonly exhausted: boolean;
   /**
@@ -143,6 +157,7 @@ export interface Account {
   readonly window: Amount;
   /** `ceilings` is the part that model calls have reserved. */
   readonly reserved?: Amount & { readonly ceilings?: Amount };
+  readonly isEstimate?: true;
   /** The time of the last spending. */
   readonly at: Millis;
   readonly exhausted: boolean;
@@ -208,12 +223,15 @@ export class Budgets {
   }
 
   /** Adds to the accounts of the agent and of the flow. `spend` must have passed `findInvalidSpend`. */
-  spend(agent: string, spend: Spend, now: Millis, out: Effects): void {
+  spend(agent: string, spend: ChargedSpend, now: Millis, out: Effects): void {
     const amount = toAmount(spend);
     for (const accountName of [agent, WHOLE]) {
       const before = evaluate(this.#accounts.get(accountName) ?? EMPTY, now);
       const window = before.limit?.perMs === undefined ? ZERO : addAmounts(before.window, amount);
-      const after = evaluate({ ...before, total: addAmounts(before.total, amount), window, at: now }, now);
+      const after = evaluate(
+        { ...before, ...estimateFlag([spend]), total: addAmounts(before.total, amount), window, at: now },
+        now,
+      );
       this.#put(accountName, after, out);
       if (after.exhausted && !before.exhausted) {
         const { limit, used, resumesAt } = budgetStatus(after as unknown as Json);
@@ -453,7 +471,14 @@ export class Budgets {
 export function budgetStatus(record: Json): BudgetStatus {
   const account = record as unknown as Account;
   const { limit, total, reserved = ZERO, exhausted, resumesAt } = account;
-  const status = { limit, used: inDollars(usedAmount(account)), total: inDollars(total), exhausted, resumesAt };
+  const status = {
+    limit,
+    used: inDollars(usedAmount(account)),
+    total: inDollars(total),
+    ...estimateFlag([account]),
+    exhausted,
+    resumesAt,
+  };
   return reserved.tokens + reserved.nanoUsd === 0 ? status : { ...status, reserved: inDollars(reserved) };
 }
 
@@ -496,12 +521,15 @@ export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, n
   let total = ZERO;
   let window = ZERO;
   let reserved = ZERO;
-  for (const account of accounts) {
+  const parts = [...accounts];
+  for (const account of parts) {
     total = addAmounts(total, account.total);
     reserved = addAmounts(reserved, account.reserved ?? ZERO);
     window = addAmounts(window, evaluate({ ...account, limit }, now).window);
   }
-  return budgetStatus(evaluate({ ...EMPTY, limit, total, window, reserved, at: now }, now) as unknown as Json);
+  return budgetStatus(
+    evaluate({ ...EMPTY, ...estimateFlag(parts), limit, total, window, reserved, at: now }, now) as unknown as Json,
+  );
 }
 
 /** Why a value is not a `Budget`, or null if it is one. */

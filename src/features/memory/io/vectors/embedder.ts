@@ -2,6 +2,7 @@
  * Turns texts into embedding vectors. It validates what the provider returns, applies timeouts, and bisects a failed batch to
  * isolate the texts that the provider rejects.
  */
+import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
 import { split } from './chunks.ts';
 import { EmbeddingError, type Provider } from './providers.ts';
 import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';
@@ -26,15 +27,25 @@ export interface EmbedderOptions {
   readonly documentPrefix: string;
   /** How long a recall waits. */
   readonly timeoutMs: number;
-  /** 0 for a free model, undefined if the price is not known. */
+  /** 0 for a free model, undefined for the list price. */
   readonly usdPerMillionTokens: number | undefined;
+  readonly source: ModelSource;
 }
 
 /** The budget that pays for requests. */
 export interface EmbeddingAccount {
-  /** Returns why no request may start, or null if one may. */
-  refusal(): Promise<string | null>;
-  charge(model: string, spend: { readonly tokens: number; readonly usd: number }): void;
+  /** Reserves for a request, or returns why it may not start. */
+  readonly reserve: (
+    request: Pick<EmbedderOptions, 'source' | 'usdPerMillionTokens'> & { readonly texts: readonly string[] },
+    signal: AbortSignal,
+  ) => Promise<EmbeddingReservation | string>;
+}
+
+interface EmbeddingReservation {
+  /** Makes the request so that the calling step does not count it too. */
+  readonly run: <T>(request: () => T) => T;
+  /** Call it once, with 0 if the request was not billed. */
+  readonly settle: (tokens: number, isEstimate: boolean) => void;
 }
 
 /** Identifies a model by its name and its vector for a fixed text, because a server can change the model behind a name. */
@@ -172,15 +183,28 @@ export class Embedder {
   }
 
   async #send(texts: readonly string[], signal: AbortSignal): Promise<unknown> {
-    const { provider, usdPerMillionTokens = 0 } = this.options;
-    const refusal = (await this.#account?.refusal()) ?? this.#halt();
-    if (refusal !== null) throw new EmbeddingError('unavailable', `embedding is paused: ${refusal}`);
-    signal.throwIfAborted();
-    return provider.embed(texts, signal, (reported) => {
+    let reservation = this.#halt() ?? (await this.#account?.reserve({ ...this.options, texts }, signal));
+    if (typeof reservation === 'string') throw paused(reservation);
+    const settle = (tokens: number, isEstimate = false): void => {
+      if (typeof reservation === 'object') reservation.settle(tokens, isEstimate);
+      reservation = undefined;
+    };
+    const charge = (reported: unknown): void => {
       const isReported = typeof reported === 'number' && Number.isSafeInteger(reported) && reported > 0;
-      const tokens = isReported ? reported : Math.ceil(Buffer.byteLength(texts.join('')) / BYTES_PER_TOKEN);
-      this.#account?.charge(provider.model, { tokens, usd: (tokens * usdPerMillionTokens) / 1e6 });
-    });
+      settle(isReported ? reported : Math.ceil(Buffer.byteLength(texts.join('')) / BYTES_PER_TOKEN), !isReported);
+    };
+
+    try {
+      const halt = this.#halt();
+      if (halt !== null) throw paused(halt);
+      signal.throwIfAborted();
+      // The provider may bill a request that is given up.
+      signal.addEventListener('abort', () => charge(undefined));
+      const embed = (): Promise<unknown> => this.options.provider.embed(texts, signal, charge);
+      return await (reservation?.run(embed) ?? embed());
+    } finally {
+      settle(0);
+    }
   }
 
   /** Rejects after `ms`, or when `signal` is aborted, even if `work` ignores its signal. */
@@ -204,6 +228,10 @@ export class Embedder {
       signal.removeEventListener('abort', onAbort);
     }
   }
+}
+
+function paused(reason: string): EmbeddingError {
+  return new EmbeddingError('unavailable', `embedding is paused: ${reason}`);
 }
 
 function isVector(value: unknown): value is ArrayLike<number> {

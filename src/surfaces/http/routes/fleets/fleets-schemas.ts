@@ -16,7 +16,10 @@ const MaybeCount = orNull(Count);
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
 const isEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
-export const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count), isEstimate }, { title: 'TimelineCost' });
+export const Cost = Type.Object(
+  { ...Spend.properties, outputTokens: Type.Optional(Count), isEstimate },
+  { title: 'TimelineCost' },
+);
 /** The results of one version during a canary release: first attempts, failed ones, and those over the latency target. */
 const Tally = Type.Object({ attempts: Count, failed: Count, late: Count }, { title: 'CanaryTally' });
 

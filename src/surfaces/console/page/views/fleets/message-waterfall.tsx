@@ -27,7 +27,9 @@ export function mergeRuns(events: readonly Span[]): Span[] {
       const last = runs.at(-1)!;
       if (runs.length === 1) return { ...first, id };
       const sum = (field: 'usd' | 'tokens'): number => runs.reduce((total, { cost }) => total + (cost?.[field] ?? 0), 0);
-      const cost = runs.some((run) => run.cost) ? { usd: sum('usd'), tokens: sum('tokens'), ...estimateFlag(runs.map((run) => run.cost)) } : undefined;
+      const cost = runs.some((run) => run.cost)
+        ? { usd: sum('usd'), tokens: sum('tokens'), ...estimateFlag(runs.map((run) => run.cost)) }
+        : undefined;
       const durationMs = last.durationMs === null ? null : last.at + last.durationMs - first.at;
       return { ...first, ...last, id, name: first.name, at: first.at, durationMs, cost, runs };
     },
@@ -84,7 +86,9 @@ export function spanLabels({ kind, name, agent, model }: Span): { readonly kind:
 
 export function formatCost({ usd, tokens, outputTokens, isEstimate }: Cost): string {
   const output = outputTokens === undefined ? '' : ` (${outputTokens.toLocaleString('en')} output)`;
-  return [usd > 0 && formatDollars(usd) + estimateSuffix({ isEstimate }), plural(tokens, 'token') + output].filter(Boolean).join(' · ');
+  return [usd > 0 && formatDollars(usd) + estimateSuffix({ isEstimate }), plural(tokens, 'token') + output]
+    .filter(Boolean)
+    .join(' · ');
 }
 
 export function deadline(at: number): View {

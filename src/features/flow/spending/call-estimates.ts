@@ -2,8 +2,8 @@
  * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if the call is interrupted. A
  * prompt's length says little until the model has reported its usage once, so each agent remembers what its models report.
  */
-import type { CallEstimate } from '../flow/core/limits/budgets.ts';
-import { modelSpend, type ModelUsage, spendDetails } from '../flow/definition/usage.ts';
+import type { CallEstimate } from '../core/limits/budgets.ts';
+import { modelSpend, type ModelUsage, spendDetails } from '../definition/usage.ts';
 
 const CHARS_PER_TOKEN = 4;
 const BYTES_PER_TOKEN_MIN = 2;

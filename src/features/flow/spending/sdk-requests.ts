@@ -1,5 +1,5 @@
 /**
- * Notices the HTTP requests of the AI SDK's providers. The SDK reports some calls to no telemetry integration, such as those of
+ * Notices the HTTP requests of the SDKs' providers. The AI SDK reports some calls to no telemetry integration, such as those of
  * `generateImage`, but its providers name themselves in each request, and Node's `fetch` publishes its requests.
  */
 import { subscribe } from 'node:diagnostics_channel';
@@ -11,15 +11,18 @@ interface FetchEvent {
 }
 
 const PROVIDER_AGENT = /\bai-sdk[-/]provider-utils\//;
+const OPENAI_AGENTS_AGENT = /^Agents\/JavaScript /;
 
 /** Calls `onRequest` in the asynchronous context of each provider's POST request, and its result if the request succeeds. */
-export function watchSdkRequests(onRequest: () => (() => void) | undefined): void {
+export function watchSdkRequests(onRequest: (isAiSdk: boolean) => (() => void) | undefined): void {
   const pending = new WeakMap<object, (() => void) | undefined>();
   subscribe('undici:request:create', (event) => {
     const { request } = event as FetchEvent;
     const headers: readonly unknown[] = request.method === 'POST' && Array.isArray(request.headers) ? request.headers : [];
     const at = headers.findIndex((name, index) => index % 2 === 0 && String(name).toLowerCase() === 'user-agent');
-    if (at >= 0 && PROVIDER_AGENT.test(String(headers[at + 1]))) pending.set(request, onRequest());
+    const agent = at < 0 ? '' : String(headers[at + 1]);
+    const isAiSdk = PROVIDER_AGENT.test(agent);
+    if (isAiSdk || OPENAI_AGENTS_AGENT.test(agent)) pending.set(request, onRequest(isAiSdk));
   });
   subscribe('undici:request:headers', (event) => {
     const { request, response } = event as Required<FetchEvent>;

@@ -1,0 +1,63 @@
+/** Reserves for the embedding requests of a fleet's memory, and charges them to the fleet's budget. */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { backoffMs } from '../../../core/structures/retry.ts';
+import { type Charge, RESERVED_BY_OTHERS } from '../../flow/core/limits/budgets.ts';
+import { acceptSpend, modelSpend, spendDetails } from '../../flow/definition/usage.ts';
+import { CallEstimator } from '../../flow/spending/call-estimates.ts';
+import { unobserved } from '../../flow/spending/observed-calls.ts';
+import { warnUnpriced } from '../../flow/spending/warnings.ts';
+import type { MemoryOptions } from '../../memory/index.ts';
+import type { FleetDefinition } from '../types.ts';
+
+const POLL_MS = 20;
+const POLL_MS_MAX = 500;
+const PRICE_SETTING = 'add usdPerMillionTokens: 0.02 to "embeddings"';
+
+type Reserve = NonNullable<MemoryOptions['embeddingLimits']>['reserve'];
+
+/** `charge` sends a charge to the flow, and resolves with the reason for a refusal or null. */
+export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Charge, 'key'>) => Promise<unknown>): Reserve {
+  const { name, hasBudget, hasDollarBudget } = fleet;
+  let pendingCharges: Promise<unknown> = Promise.resolve();
+  const record = (sent: Omit<Charge, 'key'>): void => {
+    const written = charge(sent).catch((error: unknown) => {
+      const tokens = sent.spend?.tokens ?? 0;
+      if (tokens === 0) return;
+      process.emitWarning(
+        `the fleet ${name} has not recorded ${tokens} embedding tokens: ${errorMessage(error)}`,
+        'SkeinWarning',
+      );
+    });
+    pendingCharges = pendingCharges.then(() => written);
+  };
+
+  const tryReserve = async (id: string, estimator: CallEstimator, signal: AbortSignal, polls = 0): Promise<boolean> => {
+    await pendingCharges;
+    const refusal = await charge({ reservation: id, estimate: estimator.estimate() });
+    if (refusal !== RESERVED_BY_OTHERS) return refusal === null;
+    await sleep(backoffMs(polls, POLL_MS, POLL_MS_MAX), undefined, { signal });
+    return await tryReserve(id, estimator, signal, polls + 1);
+  };
+
+  return async ({ source, usdPerMillionTokens: usd, texts }, signal) => {
+    const pricing = { ...source, price: usd === undefined ? undefined : { inputPerMillion: usd, outputPerMillion: 0 } };
+    const estimator = new CallEstimator(fleet, { ...pricing, prompt: texts, maxOutputTokens: 0 });
+    const id = randomUUID();
+    if (hasBudget && !(await tryReserve(id, estimator, signal))) return `the budget of the fleet ${name} is exhausted`;
+
+    const settle = (inputTokens: number, isEstimate: boolean): void => {
+      if (inputTokens === 0) return hasBudget ? record({ reservation: id }) : undefined;
+      const report = modelSpend({ inputTokens }, pricing, isEstimate);
+      const details = spendDetails(null, report, acceptSpend(report));
+      const spend = { ...acceptSpend(report), ...(report.usd > 0 && estimateFlag([details])) };
+      if (hasDollarBudget && details.unpricedTokens !== 0)
+        warnUnpriced(`the memory of the fleet ${name}`, source.model, PRICE_SETTING);
+      estimator.learn({ inputTokens });
+      record({ spend, details, entry: { embedded_with: source.model, usage: spend }, ...(hasBudget && { reservation: id }) });
+    };
+    return { run: unobserved, settle };
+  };
+}
