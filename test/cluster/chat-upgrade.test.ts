@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chatStore } from 'skein/ai-sdk';
@@ -10,21 +10,7 @@ import { lines, site } from '../features/llm/chat-client.ts';
 import { modelServer } from '../features/llm/model-server.ts';
 import { Ask, defineShop } from './chat-shop.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
-
-const CHECKOUT = join(import.meta.dirname, '../..');
-const released = process.env.SKEIN_TEST_RELEASED;
-
-/** Copies the installed release into a project that has the SDKs, and returns its program. */
-function installRelease(project) {
-  const [, installed, program] = /^(.*\/node_modules\/skein)\/(.*)$/.exec(realpathSync(released));
-  const modules = join(project, 'node_modules');
-  mkdirSync(modules, { recursive: true });
-  for (const name of readdirSync(join(CHECKOUT, 'node_modules')).filter((entry) => entry !== 'skein'))
-    symlinkSync(join(CHECKOUT, 'node_modules', name), join(modules, name));
-  cpSync(installed, join(modules, 'skein'), { recursive: true });
-  cpSync(join(import.meta.dirname, 'chat-shop.ts'), join(project, 'chat-shop.ts'));
-  return join(modules, 'skein', program);
-}
+import { installRelease, released } from './install-release.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with LLM adapters', { timeout: 300_000 }, () => {
   const servers = useCluster();
@@ -94,7 +80,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     const cluster = await servers.create({ leaseMs: 10_000 });
     const { url, requests } = await modelServer();
     const refunds = cluster.write('refunds', '');
-    const cli = [installRelease(join(cluster.directory, 'old'))];
+    const cli = [installRelease(join(cluster.directory, 'old'), join(import.meta.dirname, 'chat-shop.ts'))];
     const source = `import { defineShop } from './chat-shop.ts'; export default defineShop('${url}', ${JSON.stringify(refunds)}).shop;`;
     const file = cluster.write('old/fleet.ts', source);
     const old = await Promise.all(['old-1', 'old-2'].map((node) => cluster.up(file, { node, cli })));

@@ -1,0 +1,159 @@
+import { join } from 'node:path';
+import { generateText } from 'ai';
+import { durable } from 'skein/ai-sdk';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { HandlerRuns } from '../../../src/features/flow/core/handlers/runs.ts';
+import { installRelease, released } from '../../cluster/install-release.ts';
+import { newHome, opened } from '../fleet/running-fleets.ts';
+import { eventually, site } from './chat-client.ts';
+import { defineDesk, listedModel } from './metered-fleet.ts';
+import { agentStatus, budget, CALL_USD, crash, expectStopped, FLEET_FILE, meteredProvider, meteredTests } from './metered.ts';
+import { PRICE, QUICK } from './sdks.ts';
+
+const Ask = defineContract('ask', Type.String());
+const range = (length) => Array.from({ length }, (_, i) => i);
+
+async function openDesk(options, stallsFrom) {
+  const meter = await meteredProvider(stallsFrom);
+  const { desk, send } = defineDesk({ sdk: 'ai', url: meter.url, budget, ...options });
+  const app = await opened(desk);
+  const answer = async (count, text) => Promise.all((await send(app, count, text)).map(({ id }) => app.result(id)));
+  return { app, meter, send, answer };
+}
+
+/** Sends one message whose handler maps `call` over `count` items. */
+async function openMap(count, call, options) {
+  const meter = await meteredProvider();
+  const settings = { model: listedModel(meter.url), prompt: 'Hi' };
+  const handler = (_, ctx) => ctx.map(range(count), { key: String }, (_item, item) => call(item, settings));
+  const app = await opened(fleet({ name: 'desk', agents: [agent('support', { offers: [Ask], ...options }, handler)] }));
+  return { app, meter, id: (await app.send(Ask, 'go')).id };
+}
+
+const durableCall = async (ctx, settings) => (await generateText(durable(ctx, settings))).text;
+const plainCall = (ctx, settings) => ctx.step('ask', async () => (await generateText(settings)).text);
+
+meteredTests(() => {
+  const options = { home: newHome() };
+  return { options, open: async (definition) => [await opened(definition, options)] };
+});
+
+describe('the calls of ctx.map', () => {
+  it.each([
+    ['durable', durableCall],
+    ['a plain step', plainCall],
+  ])('stay within the budget in %s', async (_, call) => {
+    const { app, meter } = await openMap(100, call, { budget });
+    await expectStopped(app, meter);
+  });
+
+  it("stay within a key's budget", async () => {
+    const { app, meter, id } = await openMap(100, durableCall, { perKey: { budget } });
+    await eventually(async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind)).toContain('limit');
+    expect(meter.usd).toBeCloseTo(15 * CALL_USD);
+  });
+
+  it.each([{ budget }, { perKey: { budget } }, { perKey: { budget }, atMostOnce: true }])(
+    'only wait for each other under %j',
+    async (options) => {
+      const { app, id } = await openMap(12, durableCall, options);
+      expect(await app.result(id)).toHaveLength(12);
+    },
+  );
+});
+
+describe.each(['ai', '@openai/agents'])('fact extraction on %s', (sdk) => {
+  it('stays within the budget, and lets every answered turn end', async () => {
+    const { app, meter, send } = await openDesk({ sdk, memory: true });
+    await send(app, 12);
+    await expectStopped(app, meter);
+    await eventually(async () => (await agentStatus(app)).done).toBe(meter.times.length - meter.extractions);
+  });
+
+  it('waits for other calls instead of being skipped', async () => {
+    const { meter, answer } = await openDesk({ sdk, memory: true });
+    await answer(7);
+    expect(meter.extractions).toBe(7);
+  });
+});
+
+it("counts a compaction rule's calls within the budget", async () => {
+  let compactions = 0;
+  const compact = async (turns, { ctx }) => {
+    await generateText(durable(ctx, { model: listedModel(meter.url), prompt: 'Summarise' }, { stream: false }));
+    compactions += 1;
+    return turns.slice(-1);
+  };
+  const { app, meter, send, answer } = await openDesk({ compact, maxHistoryTokens: 800 });
+  await answer(5);
+  await answer(5);
+  await send(app, 5);
+  await expectStopped(app, meter);
+  expect(compactions).toBeGreaterThan(0);
+});
+
+it('charges each call that times out, once', async () => {
+  const modelStep = { ...QUICK, timeoutMs: 1500 };
+  const { app, meter, send, answer } = await openDesk({ modelStep, budget: { usd: 0.2 } }, 2);
+  await answer(1);
+  await send(app, 1);
+  await expectStopped(app, meter, 0.05);
+});
+
+it('admits one call under a tiny budget, and tells the next page until when it waits', async () => {
+  const perMs = 1e13;
+  const { app, answer } = await openDesk({ budget: { usd: 0.001, perMs } });
+  await answer(1);
+  const notices = [];
+  const page = await site(app).page('ann', { onData: (part) => notices.push(part) });
+  const sending = page.sendMessage({ text: 'Hi' });
+  await eventually(() => notices).toMatchObject([{ type: 'data-waiting', data: { reason: 'budget', until: perMs } }]);
+  await site(app).request('ann', '/main/stop', {});
+  await sending;
+});
+
+it('tells a page when its turn no longer waits for another call', async () => {
+  const { app, meter, send } = await openDesk({ budget: { usd: 0.5 } }, 1);
+  const [{ id }] = await send(app, 1);
+  await eventually(() => meter.stalled).toBe(1);
+  meter.stallsFrom = Infinity;
+  const notices = [];
+  const page = await site(app).page('ann', { onData: ({ data }) => notices.push(data) });
+  const sending = page.sendMessage({ text: 'Hi' });
+  await eventually(() => notices).toHaveLength(1);
+  await app.cancel(id);
+  await sending;
+  expect(notices).toEqual([{ reason: 'budget', until: null }, null]);
+  expect(page.status).toBe('ready');
+});
+
+// A handler causes commits only through its requests.
+it.each([
+  [undefined, ['spend', 'store']],
+  [budget, ['admit', 'spend', 'settle', 'store']],
+])('under the budget %j, a model call makes only the requests %j', async (limit, expected) => {
+  const report = vi.spyOn(HandlerRuns.prototype, 'report');
+  onTestFinished(() => report.mockRestore());
+  const { app, id } = await openMap(1, durableCall, { budget: limit });
+  await app.result(id);
+  const requests = report.mock.calls.map(([request]) => request).filter(({ kind }) => kind !== 'map');
+  expect(requests.map((request) => request.do).filter((kind) => kind !== 'note' && kind !== 'write')).toEqual(expected);
+});
+
+describe.skipIf(released === undefined)('with SKEIN_TEST_RELEASED', () => {
+  it('continues the running and waiting calls of the release within the budget', { timeout: 120_000 }, async () => {
+    const project = newHome();
+    installRelease(project, FLEET_FILE);
+    const options = { home: newHome() };
+    const meter = await meteredProvider(2);
+    const settings = { sdk: 'ai', url: meter.url, budget };
+    await crash(meter, { ...settings, price: PRICE, modelStep: { reserve: { usd: 0.2 } } }, options, [
+      join(project, 'metered-fleet.ts'),
+    ]);
+    meter.usd = CALL_USD; // the release has stored nothing of the calls that it lost
+    const app = await opened(defineDesk(settings).desk, options);
+    await expectStopped(app, meter);
+    expect(await app.deadLetters()).toEqual([]);
+  });
+});
