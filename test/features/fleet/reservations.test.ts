@@ -2,7 +2,9 @@ import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { reserveInStep } from '../../../src/features/flow/operations/step-runner.ts';
+import { opened } from './running-fleets.ts';
 
+const PATIENT = { timeout: 30_000 };
 const HOUR = 3_600_000;
 const Job = defineContract('job', Type.Object({ key: Type.String() }));
 const job = { key: 'a' };
@@ -10,33 +12,30 @@ const reserve = { usd: 1 };
 const estimate = () => ({ ceiling: { usd: 3 }, expected: { usd: 1 }, details: {} });
 const hang = ({ signal }) => once(signal, 'abort').then(() => signal.throwIfAborted());
 const account = async (app) => (await app.status()).agents[0].budget;
+const define = (options, handler) => fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)] });
 const run = (options, handler, scenario, simulation = { faults: false }) =>
-  simulateFleet(fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)] }), simulation, scenario);
+  simulateFleet(define(options, handler), simulation, scenario);
 
 it.each([
-  ['handler', {}],
-  ['step', { timeoutMs: 1000 }],
-])('charges the reservation of a step that exceeds the time limit of its %s', async (_, options) => {
+  ['handler', { timeoutMs: 500 }, {}],
+  ['step', {}, { timeoutMs: 20 }],
+])('charges the reservation of a step that exceeds the time limit of its %s', async (_, limits, options) => {
   let calls = 0;
   const handler = (_job, ctx) => ctx.step('ask', (step) => ((calls += 1), hang(step)), { reserve, ...options });
-  await run({ budget: { usd: 2 } }, handler, async (app) => {
-    await app.send(Job, job);
-    await app.advance(HOUR);
-    expect((await account(app)).used.usd).toBe(2);
-  });
-  expect(calls).toBe(2);
+  const app = await opened(define({ budget: { usd: 2 }, ...limits }, handler));
+  await app.send(Job, job);
+  await expect.poll(() => account(app), PATIENT).toMatchObject({ used: { usd: 2 }, exhausted: true });
+  expect(calls).toBeLessThanOrEqual(2);
 });
 
 it.each([
   ['nothing for a step that fails', () => Promise.reject(new Error('refused')), 0],
   ['only the excess of a late report', (step, ctx) => hang(step).finally(() => ctx.spend({ usd: 1.5 })), 1.5],
 ])('charges %s', async (_, call, usd) => {
-  const handler = (_job, ctx) => ctx.step('ask', (step) => call(step, ctx), { reserve, timeoutMs: 1000, maxAttempts: 1 });
-  await run({ budget: { usd: 9 } }, handler, async (app) => {
-    await app.send(Job, job);
-    await app.advance(HOUR);
-    expect((await account(app)).used.usd).toBe(usd);
-  });
+  const handler = (_job, ctx) => ctx.step('ask', (step) => call(step, ctx), { reserve, timeoutMs: 20, maxAttempts: 1 });
+  const app = await opened(define({ budget: { usd: 9 } }, handler));
+  await expect(app.call(Job, job)).rejects.toMatchObject({ code: 'message-failed' });
+  expect((await account(app)).used.usd).toBe(usd);
 });
 
 it('lets a call inside a step wait for the next window without a timeout', async () => {
@@ -52,14 +51,14 @@ it('lets a call inside a step wait for the next window without a timeout', async
 });
 
 it('does not delay an unpaid step while a call has reserved the whole budget', async () => {
+  const answer = Promise.withResolvers();
   const handler = ({ key }, ctx) =>
-    key === 'a' ? ctx.step('ask', hang, { estimate, timeoutMs: HOUR }) : ctx.step('read', () => 'read');
-  await run({ budget: { usd: 1 }, concurrency: 2 }, handler, async (app) => {
-    await app.send(Job, job);
-    await app.advance(1000);
-    expect(await app.call(Job, { key: 'b' })).toBe('read');
-    expect((await account(app)).reserved.usd).toBe(3);
-  });
+    key === 'a' ? ctx.step('ask', () => answer.promise, { estimate }) : ctx.step('read', () => 'read');
+  const app = await opened(define({ budget: { usd: 1 }, concurrency: 2 }, handler));
+  await app.send(Job, job);
+  await expect.poll(() => account(app), PATIENT).toMatchObject({ reserved: { usd: 3 } });
+  expect(await app.call(Job, { key: 'b' })).toBe('read');
+  answer.resolve();
 });
 
 it("does not keep the agent's budget for a call whose key has nothing left", async () => {

@@ -54,7 +54,7 @@ describe('the calls of ctx.map', () => {
     expect(meter.usd).toBeCloseTo(15 * CALL_USD);
   });
 
-  it.each([{ budget }, { perKey: { budget } }, { perKey: { budget }, atMostOnce: true }])(
+  it.each([{ budget }, { perKey: { budget } }, { budget, atMostOnce: true }])(
     'only wait for each other under %j',
     async (options) => {
       const { app, id } = await openMap(12, durableCall, options);

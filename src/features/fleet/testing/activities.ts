@@ -45,15 +45,21 @@ export class HandlerActivities implements Activities {
       this.#running.delete(id);
       timer?.cancel();
       this.#scheduler.running -= 1;
+      this.#scheduler.waitChecks.delete(end);
       if (outcome?.status !== 'done' && outcome?.status !== 'failed') abort.abort();
       if (outcome !== null) timeline.after(0, () => done(outcome));
       this.#scheduler.wake();
+    };
+    const onBudgetWait = (onlyWaits: () => boolean): void => {
+      if (this.#running.get(id) === end) this.#scheduler.waitChecks.set(end, onlyWaits);
     };
     this.#running.set(id, end);
     this.#scheduler.running += 1;
     Promise.resolve()
       .then(() =>
-        abort.signal.aborted ? null : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal, renew }),
+        abort.signal.aborted
+          ? null
+          : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal, renew, onBudgetWait }),
       )
       .then(
         (value) => end({ status: 'done', value: JSON.parse(JSON.stringify(value)) }),

@@ -28,6 +28,8 @@ export class Scheduler {
   readonly timeline: Timeline = new Timeline();
   /** The number of handlers that have started and not ended. */
   running = 0;
+  /** For some of those handlers: whether all their running steps only wait for a budget, which needs time to advance. */
+  readonly waitChecks: Map<object, () => boolean> = new Map();
   /** The number of pending requests to the host, which are answered only as events run. */
   requests = 0;
   /** Called between two events. */
@@ -66,10 +68,14 @@ export class Scheduler {
       // - A handler is doing real work and has no request to the host: wait for it, for at most `PATIENCE_MS`.
       // - Otherwise, run the next event.
       if (this.#waiters.size === 0) await this.#pause(null);
-      else if (this.running > 0 && this.requests === 0 && !this.#isHung) await this.#pause(PATIENCE_MS);
+      else if (this.requests === 0 && !this.#isHung && this.#hasBusyHandler) await this.#pause(PATIENCE_MS);
       else this.#step();
     }
     return scenario;
+  }
+
+  get #hasBusyHandler(): boolean {
+    return this.running > [...this.waitChecks.values()].filter((onlyWaits) => onlyWaits()).length;
   }
 
   #wait<T>(what: string, onIdle: Waiter['onIdle'], work: Promise<T>): Promise<T> {
@@ -85,7 +91,7 @@ export class Scheduler {
     const waiters = [...this.#waiters];
     const idlers = waiters.filter(({ onIdle }) => onIdle !== null);
     // If the scenario awaits `idle()` and no handler runs, look only `IDLE_MS` ahead for an event.
-    const isBounded = idlers.length > 0 && this.running === 0;
+    const isBounded = idlers.length > 0 && !this.#hasBusyHandler;
     if (this.timeline.step(isBounded ? this.timeline.now + IDLE_MS : Number.MAX_SAFE_INTEGER)) {
       this.onEvent();
       for (const waiter of waiters) if ((waiter.events += 1) > EVENTS_MAX) this.#fail(waiter, `within ${EVENTS_MAX} events`);

@@ -55,7 +55,10 @@ const STORE_REJECTIONS_MAX = 2;
 // after a rejection, and this period has to outlast that.
 const ISOLATING_MS = 15_000;
 
-export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
+export type FlowActivity = (
+  payload: AgentPayload,
+  io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew' | 'onBudgetWait'>,
+) => Promise<RunOutcome>;
 
 /** An agent's handler, with its plan (contracts and limits) as resolved for one flow. */
 export interface PlannedAgent {

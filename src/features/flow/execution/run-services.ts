@@ -19,6 +19,8 @@ export interface RunIo {
   readonly signal: AbortSignal;
   /** Moves the run's deadline to this many milliseconds from now. */
   readonly renew?: ((ms: number) => void) | undefined;
+  /** In a simulation: gets a function that says whether all running steps only wait for a budget. */
+  readonly onBudgetWait?: (onlyWaits: () => boolean) => void;
   /** Where large values are read and put when there is no flow. Default: in memory. */
   readonly blobs?: Blobs;
   /** Without a host: whether a step that has no stored result may run. Otherwise such a step is an error. */

@@ -11,6 +11,8 @@ import { asFinal } from '../failures.ts';
 
 const POLL_MS = 20;
 const POLL_MS_MAX = 2_000;
+/** Long enough for a simulation to count the fleet as idle. */
+const SIMULATED_POLL_MS_MAX = 60_000;
 
 /** Releases a call's reservation. Report its cost first, or pass true to have its estimate charged. */
 export type SettleCall = (isInterrupted?: boolean) => void;
@@ -19,8 +21,8 @@ export class StepBudget {
   readonly id: string;
   /** Whether the step has reported a cost. */
   hasSpent = false;
-  /** Stops or restarts the step's own time limit. */
-  setTimerRunning: (isRunning: boolean) => void = () => {};
+  /** Called when the step begins or ceases to do nothing but wait for a budget. */
+  readonly waitListeners: ((onlyWaits: boolean) => void)[] = [];
   readonly #execution: Execution;
   readonly #environment: RunEnvironment;
   /** The ids of the reservations that are not settled. */
@@ -81,12 +83,13 @@ export class StepBudget {
   }
 
   async #poll(tryReserve: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    const pauseMsMax = this.#environment.flow?.isSimulated === true ? SIMULATED_POLL_MS_MAX : POLL_MS_MAX;
     /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
       signal.throwIfAborted();
       if (this.#hasEnded || this.#execution.isOver) throw new Error('the step has ended while its call waited for a budget');
       const { promise, resolve } = Promise.withResolvers<unknown>();
-      const cancel = this.#environment.after(backoffMs(polls, POLL_MS, POLL_MS_MAX), () => resolve(null));
+      const cancel = this.#environment.after(backoffMs(polls, POLL_MS, pauseMsMax), () => resolve(null));
       signal.addEventListener('abort', resolve);
       await promise;
       signal.removeEventListener('abort', resolve);
@@ -120,10 +123,10 @@ export class StepBudget {
 
   /** The limits apply while a call of the step is running, because that call may hang. */
   #updateTimeLimits(): void {
-    const onlyWaits = this.#waiting > 0 && this.#open.size === 0;
+    const onlyWaits = this.#waiting > 0 && this.#open.size === 0 && !this.#hasEnded;
     if (onlyWaits === (this.#restoreHandlerLimit !== null)) return;
     this.#restoreHandlerLimit?.();
     this.#restoreHandlerLimit = onlyWaits ? this.#environment.extend(Infinity) : null;
-    if (!this.#hasEnded) this.setTimerRunning(!onlyWaits);
+    for (const listener of this.waitListeners) listener(onlyWaits);
   }
 }

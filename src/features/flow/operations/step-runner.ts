@@ -157,6 +157,8 @@ export class StepRunner {
   /** How many steps of each name and branch were started. */
   readonly #counts = new Map<string, number>();
   #attemptCount = 0;
+  /** The number of running steps that only wait for a budget. */
+  #waiting = 0;
 
   constructor(options: StepRunnerOptions) {
     this.#options = options;
@@ -297,6 +299,11 @@ export class StepRunner {
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
+  #countWaiting(onlyWaits: boolean): void {
+    this.#waiting += onlyWaits ? 1 : -1;
+    this.#options.environment().io.onBudgetWait?.(() => this.#waiting > 0 && this.#waiting >= this.running);
+  }
+
   /** Admits an attempt of a step under a budget. Resolves with null if it must not start. */
   async #admitAttempt(plan: StepPlan, operation: Operation, environment: RunEnvironment): Promise<StepBudget | null> {
     const { execution, payload } = this.#options;
@@ -332,6 +339,7 @@ export class StepRunner {
       const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
       if (this.barrier !== null) await this.barrier;
       if (budget === null || execution.isOver) return budget?.end(false);
+      budget?.waitListeners.push((onlyWaits) => this.#countWaiting(onlyWaits));
       let value: unknown;
       const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
@@ -451,7 +459,7 @@ export class StepRunner {
       cancel = isRunning && timeoutMs !== Infinity ? environment.after(timeoutMs!, expire) : undefined;
     };
     setTimerRunning(true);
-    if (budget !== undefined) budget.setTimerRunning = setTimerRunning;
+    budget?.waitListeners.push((onlyWaits) => setTimerRunning(!onlyWaits && output.isOpen));
     return Promise.race([call(), timedOut]).finally(() => {
       cancel?.();
       restore();
