@@ -20,7 +20,11 @@ export function defineDesk({ sdk, url, instructions = 'Be brief.', ...options })
           ...options,
         });
   const send = (app, count, text = 'Hi') =>
-    Promise.all(Array.from({ length: count }, (_, i) => app.forUser(`${text}-${i}`).send(support.contract, { chat: 'c', text })));
+    Promise.all(
+      Array.from({ length: count }, (_, i) =>
+        app.forUser(`${text}-${i}`).send(support.contract, { chat: 'c', user: `${text}-${i}`, text }),
+      ),
+    );
   return { desk: fleet({ name: 'desk', agents: [support] }), send };
 }
 

@@ -5,6 +5,7 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { HandlerRuns } from '../../../src/features/flow/core/handlers/runs.ts';
 import { installRelease, released } from '../../cluster/install-release.ts';
+import { joined, Vote } from '../fleet/mesh/meshes.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { eventually, site } from './chat-client.ts';
 import { defineDesk, listedModel } from './metered-fleet.ts';
@@ -94,11 +95,11 @@ it("counts a compaction rule's calls within the budget", async () => {
 });
 
 it('charges each call that times out, once', async () => {
-  const modelStep = { ...QUICK, timeoutMs: 1500 };
+  const modelStep = { ...QUICK, timeoutMs: 2000 };
   const { app, meter, send, answer } = await openDesk({ modelStep, budget: { usd: 0.2 } }, 2);
-  await answer(1);
+  await answer(1, 'Yo');
   await send(app, 1);
-  await expectStopped(app, meter, 0.05);
+  await expectStopped(app, meter, 0.05); // each is charged a whole answer, and billed half of one
 });
 
 it('admits one call under a tiny budget, and tells the next page until when it waits', async () => {
@@ -126,6 +127,16 @@ it('tells a page when its turn no longer waits for another call', async () => {
   await sending;
   expect(notices).toEqual([{ reason: 'budget', until: null }, null]);
   expect(page.status).toBe('ready');
+});
+
+it('counts what 100 mesh members report, and refuses only their next round', async () => {
+  const app = await opened(fleet({ name: 'desk', agents: [agent('support', { offers: [Ask] }, () => {})], budget }));
+  let calls = 0;
+  const answer = (_, { spend }) => ((calls += 1), spend({ usd: CALL_USD }), 'yes');
+  await joined({ home: app.home, name: 'desk' }, { members: range(100).map((i) => `m${i}`), offers: [Vote], answer });
+  await app.mesh.gather(Vote, {}, { timeoutMs: 30_000 });
+  await eventually(async () => (await app.status()).budget.total.usd - calls * CALL_USD).toBeCloseTo(0);
+  await expect(app.mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'over-budget' });
 });
 
 // A handler causes commits only through its requests.
