@@ -187,4 +187,4 @@ export {
   readTaskChange,
   type TaskChange,
 } from './history/task-change.ts';
-export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './cost-limits.ts';
+export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './plan/cost-limits.ts';

@@ -8,7 +8,7 @@ import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { roundsOfEarlierRuns } from './stored-work.ts';
 import { newState, type TaskState, totalCost } from './task-state.ts';
-import { costLimit } from '../../features/run/cost-limits.ts';
+import { costLimit } from '../../features/run/plan/cost-limits.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);

@@ -1,5 +1,5 @@
 /** Decides which daily budget applies to a session of a run, reserves its share, and records what the session spends. */
-import { runCostLimit } from '../../features/run/cost-limits.ts';
+import { runCostLimit } from '../../features/run/plan/cost-limits.ts';
 import type { work } from '../../core/contracts/index.ts';
 import {
   isFree,

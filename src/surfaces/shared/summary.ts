@@ -22,7 +22,7 @@ import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
-import { shownCostLimit, reachedCostLimits } from '../../features/run/cost-limits.ts';
+import { shownCostLimit, reachedCostLimits } from '../../features/run/plan/cost-limits.ts';
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 

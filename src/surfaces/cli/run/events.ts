@@ -13,7 +13,7 @@ import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument, conflictField } from '../../shared/summary.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
-import { shownCostLimit } from '../../../features/run/cost-limits.ts';
+import { shownCostLimit } from '../../../features/run/plan/cost-limits.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
 type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;

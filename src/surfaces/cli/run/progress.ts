@@ -34,7 +34,7 @@ import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
 import { wholeTasks } from '../../../features/run/task-rounds.ts';
-import { shownCostLimit } from '../../../features/run/cost-limits.ts';
+import { shownCostLimit } from '../../../features/run/plan/cost-limits.ts';
 
 export const ROWS_MAX = 12; // further tasks are only counted
 

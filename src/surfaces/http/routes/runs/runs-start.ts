@@ -15,7 +15,7 @@ import { type Route, route } from '../../route.ts';
 import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents, readConfiguration } from './runs-choices.ts';
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
-import { runCostLimit, reachedCostLimits } from '../../../../features/run/cost-limits.ts';
+import { runCostLimit, reachedCostLimits } from '../../../../features/run/plan/cost-limits.ts';
 
 const FILES_MAX = 200;
 const closed = { additionalProperties: false } as const;

@@ -38,7 +38,7 @@ import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text, GROUPED } from './runs-schemas.ts';
 import { wholeTasks } from '../../../../features/run/task-rounds.ts';
 import { describeTask, taskRow } from './runs-task.ts';
-import { reachedCostLimits } from '../../../../features/run/cost-limits.ts';
+import { reachedCostLimits } from '../../../../features/run/plan/cost-limits.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
 const TITLES_MAX = 240;
