@@ -218,7 +218,14 @@ export {
   formatDay,
 } from './streams/model-messages.ts';
 export { userMemoryHooks } from './operations/user-memory-hooks.ts';
-export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
+export {
+  failRunningStep,
+  noteStepInput,
+  reserveInStep,
+  hasReportedSpend,
+  hasRefusedOperation,
+  runningStep,
+} from './operations/step-runner.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,

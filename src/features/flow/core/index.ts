@@ -51,7 +51,10 @@ export {
   findInvalidReserve,
   canAfford,
   totalBudget,
+  type CallEstimate,
+  withoutCeilings,
 } from './limits/budgets.ts';
+export type { ReservationState } from './limits/accounting.ts';
 export type { BreakerStatus } from './limits/breaker.ts';
 export { HOT_INPUTS_MAX } from './retention/cold-retained.ts';
 export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retention/retained.ts';
@@ -191,6 +194,7 @@ export {
   type StepEntry,
   type StepNote,
   type StepRequest,
+  type BudgetRequest,
   type StoredError,
   type StreamWrite,
 } from './handlers/steps.ts';
