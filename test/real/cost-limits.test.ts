@@ -7,6 +7,7 @@ import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL } from 
 const RATES = {
   'claude-sonnet-4-5': [3, 0.3, 15],
   'claude-opus-4-5': [5, 0.5, 25],
+  'claude-opus-5-5': [4, 0.2, 20],
   'gpt-5': [1.25, 0.125, 10],
   'gemini-2.5-pro': [1.25, 0.125, 10],
 };
@@ -72,7 +73,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
   it.for([
     [CLAUDE, undefined],
     ['opencode', undefined],
-    ['pi --model anthropic/claude-sonnet-4-5', undefined],
+    ['pi --model anthropic/claude-opus-5-5', undefined],
     [CODEX, true],
     ['gemini --model gemini-2.5-pro', true],
     ['qwen', true],
