@@ -1,4 +1,5 @@
 /** Cost limits with the real agent programs and no price set, measured by the provider's own meter. */
+import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL } from './isolated-machine.ts';
@@ -60,7 +61,7 @@ function expectStoppedAt(machine: IsolatedMachine, limit: number, agents = 1) {
   expect(usd).toBeGreaterThan(limit - agents * answer);
 }
 
-describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)', { timeout: 300_000 }, () => {
+describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)', { timeout: 90_000 }, () => {
   it('stops two Claude Codes at the default limit', async () => {
     await using machine = await busyMachine();
     machine.model.tokens = { input: 20_000, cached: 0, output: 120_000 };
@@ -107,17 +108,23 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
   });
 
   it.for([
-    [CLAUDE, 'SIGINT'],
-    [CODEX, 'SIGINT'],
-    [CLAUDE, 'SIGKILL'],
-    [CODEX, 'SIGKILL'],
-  ])('holds for %s through %s and resume', async ([agent, signal]) => {
+    [CLAUDE, 'a halt'],
+    [CODEX, 'a halt'],
+    [CLAUDE, 'kill -9'],
+    [CODEX, 'kill -9'],
+  ])('holds for %s through %s and resume', async ([agent, how]) => {
     const stop = new AbortController();
     const onAnswer = (count) => (count === 2 && !stop.signal.aborted ? (stop.abort(), { hang: true }) : undefined);
     await using machine = await busyMachine({ onAnswer });
-    await machine.run(['skein', 'run', 'tasks.md', '--agent', agent, '--max-cost', '1.2'], stop.signal, signal);
+    const halting = how === 'a halt' && once(stop.signal, 'abort').then(() => machine.run(['skein', 'halt']));
+    await machine.run(
+      ['skein', 'run', 'tasks.md', '--agent', agent, '--max-cost', '1.7'],
+      halting ? undefined : stop.signal,
+      'SIGKILL',
+    );
+    if (await halting) await machine.run(['skein', 'resume', 'halt/1', '--yes']);
     expectCounted(machine, await skein(machine, ['resume', '1']));
-    expectStoppedAt(machine, 1.2);
+    expectStoppedAt(machine, 1.7);
   });
 
   it.for([
@@ -127,7 +134,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
   ])('stops %s', async ([, args]) => {
     const settings = `${FILES['skein.yaml']}agents: { script: { command: 'echo b >> a.md', price: 0 } }\n`;
     await using machine = await busyMachine({ files: { 'skein.yaml': settings } });
-    expectCounted(machine, await skein(machine, [...args, '--max-cost', '0.7']));
+    expectCounted(machine, await skein(machine, args.concat('--max-cost', '0.7')));
     expectStoppedAt(machine, 0.7);
   });
 
@@ -163,6 +170,13 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(exit).toEqual({ code: 3, why: expect.stringContaining('no price is known') });
     expect(notes.filter((note) => note.includes('does not cover'))).toHaveLength(1);
     expect(machine.model.served).toHaveLength(1);
+  });
+
+  it("counts an unknown model at the preset's token price", async () => {
+    const files = { 'skein.yaml': `${FILES['skein.yaml']}agents: { own: { preset: codex, price: { input: 1, output: 2 } } }\n` };
+    await using machine = await busyMachine({ files, onAnswer: () => ({ say: 'Finished.' }) });
+    const { cost } = await skein(machine, ['run', 'tasks.md', '--agent', 'own', '--max-attempts', '1', '--max-cost', '5']);
+    expect(cost.spent).toBe(100_000);
   });
 
   it('charges a flat price, and warns that it is far too low', async () => {

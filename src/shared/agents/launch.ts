@@ -39,7 +39,6 @@ import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts'
 import { resolveStatePath, type PreparedState, preparePrivateState, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 import { agentPricing } from './cost/agent-pricing.ts';
-import { hasOwnTokenPrice } from './cost/call-tally.ts';
 
 // The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
 // quarter of what a client usually has.
@@ -200,7 +199,7 @@ export async function prepareLaunch(
       sandbox: payload.sandbox,
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
-      usd: hasOwnTokenPrice(agent) ? '' : values.usd, // the program would count at its own prices
+      usd: values.usd,
       // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
       files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
       attachments: attached.paths,

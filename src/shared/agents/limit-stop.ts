@@ -6,6 +6,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { AGENT_FORMATS } from '../../core/protocol/runs/run-options.ts';
 import type { ExecResult } from '../../runtime/embedded/exec.ts';
 import type { Usage } from './usage.ts';
+import { hasOwnTokenPrice } from './cost/call-tally.ts';
 
 const GRACE_MS = 1_000; // for an agent's last output
 
@@ -55,6 +56,7 @@ export class LimitStop {
   }
 
   #stopsItself({ cost }: Usage): boolean {
+    if (hasOwnTokenPrice(this.#payload.agent)) return false; // it was given no budget
     return hasSpentBudget(this.#payload, cost ?? 0) && AGENT_FORMATS[this.#payload.agent.usage].budgetMicrosMin !== null;
   }
 }

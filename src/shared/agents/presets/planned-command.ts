@@ -25,7 +25,11 @@ export function plannedPresetCommand(name: string, run: PlannedRun): string {
   return commandLine(preset, { name, argv: presetArgv(preset, []), resume: [] }, run);
 }
 
-function commandLine(preset: Preset, agent: Pick<work.AgentSpec, 'name' | 'argv' | 'resume'>, run: PlannedRun): string {
+function commandLine(
+  preset: Preset,
+  agent: Pick<work.AgentSpec, 'name' | 'argv' | 'resume' | 'prices'>,
+  run: PlannedRun,
+): string {
   const { each, agents = [] } = run.limits;
   const hasBudget = (costLimit(run.limits) ?? each?.cost ?? agents.find(({ name }) => name === agent.name)?.cost) !== undefined;
   const memory = plannedMemoryVariables();

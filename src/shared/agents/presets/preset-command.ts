@@ -5,6 +5,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import type { Preset } from './preset-table.ts';
 import type { PresetOption } from './traits.ts';
+import { hasOwnTokenPrice } from '../cost/call-tally.ts';
 
 /** Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by `presetCommand`. */
 export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
@@ -36,7 +37,7 @@ export interface PresetLaunchContext {
 /** Returns the arguments for one launch, with placeholders unexpanded, and the environment variables to add. */
 export function presetCommand(
   preset: Preset,
-  agent: Pick<work.AgentSpec, 'argv' | 'resume'>,
+  agent: Pick<work.AgentSpec, 'argv' | 'resume' | 'prices'>,
   launch: PresetLaunchContext,
 ): { readonly argv: string[]; readonly env: Record<string, string> } {
   const flags = storedFlags(preset, agent.argv);
@@ -46,6 +47,7 @@ export function presetCommand(
   // it would raise that cap. The comparison is negated because an absent flag gives NaN.
   if (
     budgetFlag !== undefined &&
+    !hasOwnTokenPrice(agent) && // the program would count at its own prices
     (launch.usd === UNKNOWN_BUDGET || Number(launch.usd) > 0) &&
     !(numericFlagValue(budgetFlag, flags) <= Number(launch.usd))
   )
