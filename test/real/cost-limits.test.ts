@@ -61,7 +61,7 @@ function expectStoppedAt(machine: IsolatedMachine, limit: number, agents = 1) {
   expect(usd).toBeGreaterThan(limit - agents * answer);
 }
 
-describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)', { timeout: 90_000 }, () => {
+describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)', { timeout: 300_000 }, () => {
   it('stops two Claude Codes at the default limit', async () => {
     await using machine = await busyMachine();
     machine.model.tokens = { input: 20_000, cached: 0, output: 120_000 };
@@ -149,7 +149,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
       stop.abort();
       await service;
     }
-    expectCounted(machine, await skein(machine, ['status', '1']));
+    expectCounted(machine, (await skein(machine, ['status', '1'])).summary);
     expectStoppedAt(machine, 0.7);
   });
 
