@@ -30,7 +30,7 @@ describe('insertions at the same place', TIMEOUT, () => {
     ['a new field', (id) => `exports.${id} = { on: true };`, (id) => `lib.${id}.on`, 0],
     [
       'only that a new function exists',
-      (id) => `exports.${id} = function ${id}() { return 1 + 1; };`,
+      (id) => `exports.${id} = function ${id}() { return exports.names.concat('${id}'); };`,
       (id) => `lib.${id}() || true`,
       1,
     ],
