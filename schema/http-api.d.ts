@@ -2720,7 +2720,6 @@ export interface components {
         };
         /** FleetBudget */
         readonly FleetBudget: {
-            readonly isEstimate?: true;
             readonly limit: {
                 readonly tokens?: number;
                 readonly usd?: number;
@@ -2729,6 +2728,11 @@ export interface components {
             readonly used: components["schemas"]["FleetSpend"];
             readonly total: components["schemas"]["FleetSpend"];
             readonly reserved?: components["schemas"]["FleetSpend"];
+            /**
+             * @description Present when the cost is, or includes, an estimate
+             * @constant
+             */
+            readonly isEstimate?: true;
             readonly exhausted: boolean;
             readonly resumesAt: number | null;
         };
@@ -4542,10 +4546,14 @@ export interface components {
         };
         /** TimelineCost */
         readonly TimelineCost: {
-            readonly isEstimate?: true;
             readonly tokens: number;
             readonly usd: number;
             readonly outputTokens?: number;
+            /**
+             * @description Present when the cost is, or includes, an estimate
+             * @constant
+             */
+            readonly isEstimate?: true;
         };
         /** TimelineEvent */
         readonly TimelineEvent: {
@@ -4560,7 +4568,7 @@ export interface components {
             readonly status: string;
             readonly detail: string;
             readonly error?: components["schemas"]["ThrownError"];
-            readonly usage: components["schemas"]["FleetSpend"] | null;
+            readonly usage: components["schemas"]["TimelineCost"] | null;
             readonly ledger: string;
             readonly entry: number | null;
             readonly value: components["schemas"]["TimelineValue"] | null;
