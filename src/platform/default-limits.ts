@@ -6,7 +6,7 @@ import { totalmem } from 'node:os';
 import type { work } from '../core/contracts/index.ts';
 import type { Allowances, RaisedLimit } from './types.ts';
 
-const COST = 20_000_000; // 20 USD of reported cost, in millionths: caps what a mistake can cost
+const COST = 20_000_000; // 20 USD, in millionths: caps what a mistake can cost
 const TOKENS = 100_000_000; // includes cache reads; enough for about ten long agent sessions
 const TOKENS_EACH = 30_000_000;
 const PROCESSES = 2_048; // a test runner with its workers starts a few hundred

@@ -287,7 +287,7 @@ export interface RunRequest {
   readonly attemptsMax: number | null;
   /** Time limit of each session in milliseconds. Default: none for a task list, 10 minutes with goals or without tasks. */
   readonly wallTimeMs: number | null;
-  /** Cost limit in millionths of a USD. Default: 20 USD of reported cost. */
+  /** Cost limit in millionths of a USD. Default: 20 USD. */
   readonly costMax: number | null;
   /** Cost limit of all runs of this repository within 24 hours, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;

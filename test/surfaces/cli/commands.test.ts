@@ -68,7 +68,7 @@ describe('skein plan', () => {
     const plan = prepared({ spec: { ...spec, sandbox: 'none', limits: { ...spec.limits, costMax: null, all, each } } });
     const { out } = await skein(['plan'], { ...plain, world: fleetOf({ plan: { ok: true, value: plan } }) }).done;
     for (const whole of [
-      '$20.00 of reported cost',
+      '$20.00',
       '10.1 GB per attempt, 20.2 GB per run',
       'none: git changes are only detected',
     ])

@@ -2,6 +2,7 @@
  * Renders a run's plan for `skein plan`: the task order, time estimates, critical path, limits and every command that would run.
  * Also renders the short summary before a run starts. Does no I/O.
  */
+import { runCostLimit } from '../../../core/budget/cost-limit.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
@@ -203,14 +204,9 @@ function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowan
     .join(', ');
 }
 
-/**
- * Formats the run's budget, or returns null if it has none. There are two kinds:
- * - An explicit budget (`costMax`), under which agents that report no cost are rejected.
- * - The default budget (`all.cost`), which allows such agents and counts only the reported costs.
- */
-function formatBudget({ costMax, all }: work.Limits): string | null {
-  if (costMax !== null) return money(costMax);
-  return all?.cost === undefined ? null : `${money(all.cost)} of reported cost`;
+function formatBudget(limits: work.Limits): string | null {
+  const limit = runCostLimit(limits);
+  return limit === null ? null : money(limit);
 }
 
 function limitRow(name: string, value: string, from: string): Cell[] {
