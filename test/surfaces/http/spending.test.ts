@@ -155,7 +155,7 @@ it('a run costs the same everywhere, and counts once after a fork and its remova
   // An agent without a price: unknown until it reports, and then an estimate.
   const view = structuredClone(live.view());
   view.run.spec.agents[0].attemptPrice = null;
-  expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1 });
+  expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1, isEstimate: true });
   view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true, model: 'opus' };
   expect(runCost(view)).toEqual({ spent: 660_000, unknownAttempts: 0, isEstimate: true });
   expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true, model: 'opus' });

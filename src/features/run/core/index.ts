@@ -86,7 +86,7 @@ export { Estimates } from '../plan/core/routing/estimates.ts';
 export { chooseRoutes } from '../plan/core/routing/routes.ts';
 export { trimProbeResult } from '../tasks/core/found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
-export { interruptedSpending, type Spending, agentSpending, describeAgentFailure, flatEstimate} from './outcomes.ts';
+export { interruptedSpending, type Spending, agentSpending, describeAgentFailure, flatEstimate } from './outcomes.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
 export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';

@@ -225,7 +225,7 @@ export const MESH_FLAGS: Flags = {
   },
   'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'up: pass this environment variable to agent programs' },
   'max-agents': { type: 'string', value: 'N', help: 'up: maximum number of concurrent agent programs', default: '8' },
-  'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the reported cost of all agent programs', default: '20' },
+  'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the cost of all agent programs', default: '20' },
   limit: {
     type: 'string',
     multiple: true,
