@@ -31,7 +31,7 @@ function answer() {
 answer();
 `;
 
-function project(name, lines) {
+function project(name, lines: Record<string, number>) {
   const top = repository(name, { 'skein.yaml': 'checks: ["true"]\nevidence: off\n' });
   const bill = join(dirname(top), 'bill');
   writeFileSync(join(dirname(top), 'claude'), claude(bill, Object.keys(lines).length), { mode: 0o755 });

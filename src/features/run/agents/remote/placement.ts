@@ -94,10 +94,10 @@ export function withRemoteAgents(
       onUsage: recordUsage,
       askMemory: (memoryRequest) => askMemory(payload, memoryRequest),
     });
-    const remoteResult = await remoteAttempt.finally(async () => {
-      await Promise.all(usageReports);
-      pooled.end();
-    });
+    await Promise.allSettled([remoteAttempt]);
+    await Promise.all(usageReports);
+    pooled.end();
+    const remoteResult = await remoteAttempt;
     if (remoteResult === null) return null;
     const { body, done } = remoteResult;
     // `body` holds the agent's output (`printed` bytes), then its transcript (`transcript` bytes), then a git pack with the

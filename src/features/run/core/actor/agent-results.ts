@@ -46,7 +46,7 @@ export class AgentResults {
     };
     const interrupted = { ...withAttempt(task, attempt), session: result.session ?? task.session };
     // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
-    const touched: work.Violation[] = result.touched.map((detail) => ({ rule: 'repository-touched', detail }));
+    const touched: work.Violation[] = result.touched.map((change) => ({ rule: 'repository-touched', detail: change }));
     const violations = [...touched, ...(result.violations ?? [])];
     // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
     if (provider !== undefined && violations.length === 0)
