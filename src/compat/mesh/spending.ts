@@ -8,8 +8,16 @@
 import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { Meter } from '../../shared/agents/index.ts';
-import { allot, type TaskUsage, type Spender, findExhaustedLimit, formatExceededLimit } from '../../core/budget/index.ts';
-import { agentNamed, runningDraws, spendingCap } from '../../core/budget/draws.ts';
+import {
+  agentNamed,
+  runningDraws,
+  spendingCap,
+  allot,
+  type TaskUsage,
+  type Spender,
+  findExhaustedLimit,
+  formatExceededLimit,
+} from '../../core/budget/index.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../platform/default-limits.ts';
 import type { Allowances } from '../../platform/types.ts';
 

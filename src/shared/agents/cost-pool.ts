@@ -1,5 +1,6 @@
 /** The money that the running attempts of a run share. It tells each of them when the rest no longer pays for its next answer. */
-import { type CostBalance, costBalances, type Draw, drawId, type Spender } from '../../core/budget/draws.ts';
+import type { Spender } from '../../core/budget/allowance.ts';
+import { type CostBalance, costBalances, type Draw, drawId } from '../../core/budget/draws.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { AGENT_FORMATS } from '../../core/protocol/runs/run-options.ts';
 

@@ -2,7 +2,6 @@
  * Renders a run's plan for `skein plan`: the task order, time estimates, critical path, limits and every command that would run.
  * Also renders the short summary before a run starts. Does no I/O.
  */
-import { runCostLimit } from '../../../core/budget/cost-limit.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
@@ -204,8 +203,8 @@ function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowan
     .join(', ');
 }
 
-function formatBudget(limits: work.Limits): string | null {
-  const limit = runCostLimit(limits);
+function formatBudget({ costMax, all }: work.Limits): string | null {
+  const limit = costMax ?? all?.cost ?? null;
   return limit === null ? null : money(limit);
 }
 
