@@ -30,7 +30,8 @@ export class LimitStop {
 
   onUsage(usage: Usage, over: work.Over | null): void {
     if (this.#stop.signal.aborted) return;
-    this.#over = over;
+    // A cost limit can turn out not to be reached, because it allows for answers that may never come.
+    if (this.#over?.what !== 'tokens') this.#over = over;
     if (over === null) return this.cancel();
     const tokens = usage.tokens ?? 0;
     const hasAskedAgain = tokens > this.#tokensAtLimit;

@@ -18,6 +18,7 @@ export function fromLedger({ run, tasks }: RunView, rows: readonly LedgerRow[]):
   const costs = of<Cost>('cost').map((each) => ({ ...each, cost: each.cost ?? each.declared }));
   const landed = of<{ task: string }>('effect').map(({ task }) => task);
   const alerts = of<work.AlertRecord>('decision').filter((each) => 'alert' in each);
+  const conflicts = of('decision').filter((each) => 'conflicting' in each);
   const used: Record<string, work.Used> = {};
   for (const { agent, cost, tokens, isEstimate } of costs)
     used[agent] = sum(used[agent] ?? { cost: 0, tokens: 0 }, { cost: cost ?? 0, tokens: tokens ?? 0, isEstimate });
@@ -42,7 +43,9 @@ export function fromLedger({ run, tasks }: RunView, rows: readonly LedgerRow[]):
         state: landed.includes(task.spec.id) ? 'landed' : 'open',
         detail: over === undefined ? task.detail.replaceAll(/\d/g, '') : formatExceededLimit(over, run.spec.run),
         attempts: own.map(({ fence, agent, cost, durationMs }, n) => {
-          return { ...forget(task.attempts[n]!), fence, agent, cost, durationMs };
+          const { conflict, ...attempt } = forget(task.attempts[n]!);
+          const filesTotal = conflicts.findLast((each) => each.task === task.spec.id && each.fence <= fence)?.conflictingTotal;
+          return { ...attempt, ...(conflict && { conflict: { ...conflict, filesTotal } }), fence, agent, cost, durationMs };
         }),
       };
     }),

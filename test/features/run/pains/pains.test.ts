@@ -69,8 +69,8 @@ const badDay = once(async () => {
     'correct: recorded',
   ];
   writeFileSync(join(top, 'tasks.md'), tasks.map((task) => `- [ ] ${task.replace(': ', ' (agent: ')})\n`).join(''));
-  // The tokens of `spend` are worth more than the default money cap, which would stop the other tasks.
-  const allowances = { all: { cost: 10_000e6 }, each: { memory: 300e6, processes: 40, files: 800 }, agents: [] };
+  // The tokens of `spend` exceed the default limits of the run, which would stop the other tasks.
+  const allowances = { all: { cost: 10_000e6, tokens: 1e9 }, each: { memory: 300e6, processes: 40, files: 800 }, agents: [] };
   const wish = { checks: CHECKS, sandbox: false, attemptsMax: 1, agentsMax: 3, allowances, agents, tasksFile: 'tasks.md' };
   const { fleet, view } = await runToEnd(top, request(top, wish));
   return { top, log, fleet, view, of: (id: string) => view.tasks.find((task) => task.spec.id === id)! };

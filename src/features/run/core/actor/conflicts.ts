@@ -31,6 +31,7 @@ export class Conflicts {
       task: task.spec.id,
       fence: attempt.fence,
       conflicting: found.files,
+      conflictingTotal: found.filesTotal,
       with: others,
     };
     this.#state.effects.audit({ kind: 'decision', body });
