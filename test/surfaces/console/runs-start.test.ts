@@ -108,7 +108,7 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     await ui.checkScreen('runs-resume-limit');
     await confirm('Resume');
     await scene.ends('2', 'landed', 'landed');
-    await ui.see(/\$0\.50\s+of \$0\.50/, '.stats');
+    await ui.see(/\$0\.50 \(estimated\)\s+of \$0\.50/, '.stats');
   });
 
   it('retries a failed task, with a hint', async () => {

@@ -34,7 +34,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await run.reaches('ci', 'held');
     await run.reaches('broken', 'open');
     await ui.checkView('/runs?tab=list', { name: 'runs-list', shows: '1 change to review' });
-    await ui.checkView('/runs/1?tab=graph', { name: 'runs-graph', shows: /\$0\.75\s+of \$5\.00/ });
+    await ui.checkView('/runs/1?tab=graph', { name: 'runs-graph', shows: /\$0\.75 \(estimated\)\s+of \$5\.00/ });
     await showsAsText('.graph');
     await ui.goto('/runs/1?q=nothing');
     await ui.see('No tasks to show');
