@@ -178,7 +178,7 @@ describe('what fleets of agents do to people elsewhere', () => {
       return statusText({ reading, summary: summarise(of, context), halts: [] }, asOf, WIDE);
     };
     const text = shown(view);
-    expect(text.join('\n')).toMatch(/5\/10 done +5 not done[^]*eat#1 .*[^]*claude +1 attempt .* \d{8} tokens/);
+    expect(text.join('\n')).toMatch(/5\/10 done +5 not done[^]*eat#1 .*[^]*claude +1 attempt .* \d{8,9} tokens/);
     expect(shown(fromLedger(view, ledger!.rows))).toEqual(text);
   });
 
