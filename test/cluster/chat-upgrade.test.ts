@@ -40,7 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
   async function takeOver(bank, { sdk, isReleased, isDue }) {
     const cluster = await servers.create({ partitions: 1, leaseMs: 5000 });
     const model = await modelServer();
-    const sdks = join(CHECKOUT, 'test/features/llm/sdks.ts');
+    const sdks = join(import.meta.dirname, '../features/llm/sdks.ts');
     const file = cluster.write('fleet.ts', shopSource(sdks, sdk, model, bank));
     const upReleased = () => {
       const cli = [installRelease(join(cluster.directory, 'old'))];
