@@ -22,7 +22,8 @@ import {
   type SkeinError,
   StorageError,
 } from '../core/kernel/index.ts';
-import { type LocalRequest, StoreError } from '../core/ports/index.ts';
+import type { LocalRequest } from '../core/ports/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import {
   aContract,
   type Contract,

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';
-import { type Opened, StoreError } from '../core/ports/index.ts';
+import { StoreError, type Opened } from '../core/ports/store.ts';
 import { NewerFormatError } from '../runtime/embedded/format-version.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { refuse } from './problem.ts';

@@ -14,7 +14,7 @@ import { fromBase64 } from '../../core/kernel/index.ts';
 import type { MeshPlacement } from './core/index.ts';
 import type { Context, Draft, Effects, Actor, ActorInput, StoredRecord } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { QuantileSketch } from '../../core/structures/index.ts';
+import { QuantileSketch } from '../../core/structures/quantile.ts';
 import type { OperationEntry } from './kpis.ts';
 import type { RootCost } from './root-cost.ts';
 

@@ -6,7 +6,7 @@
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Observed } from '../ports/index.ts';
-import { SlidingCounts } from '../structures/index.ts';
+import { SlidingCounts } from '../structures/sliding-counts.ts';
 
 export interface BreachRule {
   /** The reports needed within `HaltRules.within`, and the number of different sources among them. */

@@ -11,7 +11,7 @@ import { HALT_MODES, type WorkPhase } from '../protocol/halts/halt-levels.ts';
 import { fleet } from '../contracts/index.ts';
 import { canonicalJson, type Millis } from '../kernel/index.ts';
 import { type Contract, type Envelope, projectMessage, type Refusal, withAncestors } from '../protocol/index.ts';
-import { type Action, approvalText, type Decision, readApproval } from '../ports/index.ts';
+import { approvalText, readApproval, type Action, type Decision } from '../ports/gate.ts';
 import { Agents } from './agents.ts';
 import { SKEW } from './dedupe.ts';
 import type { HaltRecords } from './halt-records.ts';

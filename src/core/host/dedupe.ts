@@ -20,7 +20,7 @@ import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
-import { hashKey, type KeySecret } from '../structures/index.ts';
+import { hashKey, type KeySecret } from '../structures/key-table.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import type { HostTable } from './tables.ts';
 import { type StoredKey, KeyCache } from './key-cache.ts';

@@ -13,14 +13,8 @@ import { HALT_MODES, type HaltMode } from '../protocol/halts/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
-import {
-  type Action,
-  type Activity,
-  type ActivityRequest,
-  approvalText,
-  type Decision,
-  type ActivityOutcome,
-} from '../ports/index.ts';
+import type { Activity, ActivityRequest, ActivityOutcome } from '../ports/index.ts';
+import { approvalText, type Action, type Decision } from '../ports/gate.ts';
 import { type Admission, denied } from './admission.ts';
 import { type ActivityOrder, type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { canonicalRequest } from './canonical-text.ts';

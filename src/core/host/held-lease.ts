@@ -9,7 +9,7 @@
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Register, Registered } from '../ports/index.ts';
-import { LeaseContender, type SharedLease } from '../structures/index.ts';
+import { LeaseContender, type SharedLease } from '../structures/lease-contender.ts';
 
 const RETRY_MS: Millis = 200; // the delay after an error of the coordination store
 

@@ -13,7 +13,7 @@
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
 import { isRetryable, type Refusal } from '../protocol/index.ts';
-import { fullJitter } from '../structures/index.ts';
+import { fullJitter } from '../structures/retry.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { canonicalMessage } from './canonical-text.ts';
 import { SKEW } from './dedupe.ts';

@@ -12,7 +12,7 @@
  */
 import type { memory } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
-import { LargeMap } from '../structures/index.ts';
+import { LargeMap } from '../structures/large-map.ts';
 
 /** A verdict: `rater` checked the claim of `author`, and found it true (`holds`) or false. */
 export interface Evidence {

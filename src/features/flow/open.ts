@@ -9,7 +9,7 @@ import { checkOptions, ClosedError, is, errorMessage, type OptionRules, SkeinErr
 import { StorageError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { StoreError } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';

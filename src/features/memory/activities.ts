@@ -4,11 +4,14 @@
  */
 import { promises as dns } from 'node:dns';
 import { memory } from '../../core/contracts/index.ts';
-import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, COORDINATION_ACTIVITY, type CoordinationRequest } from './core/index.ts';
+import { CONFLICT_ACTIVITY } from './core/entries/conflict-resolution.ts';
+import { DISCOVER_ACTIVITY } from './core/sharing/federations.ts';
+import { COORDINATION_ACTIVITY, type CoordinationRequest } from './core/actor-part.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../core/ports/index.ts';
 import type { ActivityTable } from '../../runtime/embedded/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
-import { type MemoryIndex, recall, type Rerank, type Similar } from './io/index.ts';
+import type { MemoryIndex, Rerank, Similar } from './io/index.ts';
+import { recall } from './io/recall/search.ts';
 import type { MergeFunction } from './merge-functions.ts';
 
 /** A domain has one TXT record for each host that leads federations: `skein-host=host:<realm>/<id>`. */

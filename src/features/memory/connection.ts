@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { memory } from '../../core/contracts/index.ts';
 import { checkOptions, ClosedError, copyJson, is, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
-import { StoreError } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client/client.ts';
 import { MemoryRefused, refuseUndefinedUser } from './errors.ts';

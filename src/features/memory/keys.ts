@@ -4,7 +4,7 @@ import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
 import { fromHex } from '../../core/kernel/index.ts';
-import { KeyBoxes } from './core/index.ts';
+import { KeyBoxes } from './core/sharing/group-keys.ts';
 import type { KeyPair } from '../../core/protocol/index.ts';
 import type { SegmentResolver } from '../../runtime/embedded/index.ts';
 import { openCrypto } from '../../runtime/embedded/crypto/index.ts';

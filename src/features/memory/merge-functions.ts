@@ -7,7 +7,9 @@ import { runInNewContext } from 'node:vm';
 import { memory } from '../../core/contracts/index.ts';
 import { describeValue, InvalidOptionError, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
-import { type ConflictRules, DEFAULTS, isMergedFact, rulesProblem } from './core/index.ts';
+import { DEFAULTS } from './core/config.ts';
+import { isMergedFact } from './core/entries/conflict-resolution.ts';
+import { rulesProblem, type ConflictRules } from './core/entries/conflicts.ts';
 
 const RULE_MS = 2000; // the timeout of a custom rule, which blocks the memory while it runs
 

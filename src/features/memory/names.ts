@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { baseScopeName } from './core/index.ts';
+import { baseScopeName } from './core/sharing/access.ts';
 import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
 import { clusterPassphrase } from './cluster-key.ts';
 import { MEMORY_REALM } from './location.ts';

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { StoreError } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
 import { EmptyStoreError, readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import type { MemoryOptions } from './options.ts';
 import { findHolder, memoryStorePath } from './remote.ts';

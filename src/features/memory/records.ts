@@ -3,7 +3,8 @@ import { memory } from '../../core/contracts/index.ts';
 import { isLinkScope } from '../../core/protocol/user-key.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import { isKey } from '../../core/ports/cold-records.ts';
-import { eachRecord, type KeyedValue, type RecordSource, type StoredWrite, type StoreQuery } from '../../core/ports/index.ts';
+import type { StoredWrite, StoreQuery } from '../../core/ports/index.ts';
+import { eachRecord, type KeyedValue, type RecordSource } from '../../core/ports/record-source.ts';
 
 /** The value of a stored record, or null if it cannot be read. */
 type Decode = (stored: StoredWrite) => Json | null;

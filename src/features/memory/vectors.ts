@@ -9,14 +9,10 @@ import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { HaltRegister } from '../../runtime/embedded/halt/register.ts';
 import { embedderOptions } from './embedding-options.ts';
 import { MemoryRefused } from './errors.ts';
-import {
-  Embedder,
-  type EmbeddingStatus,
-  SemanticIndex,
-  type Similar,
-  VectorTracker,
-  type VectorTrackerOptions,
-} from './io/index.ts';
+import type { Similar } from './io/index.ts';
+import { Embedder } from './io/vectors/embedder.ts';
+import { SemanticIndex, type EmbeddingStatus } from './io/vectors/semantic-index.ts';
+import { VectorTracker, type VectorTrackerOptions } from './io/vectors/tracker.ts';
 import type { MemoryOptions } from './options.ts';
 
 export class Vectors {

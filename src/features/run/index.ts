@@ -42,7 +42,8 @@ export type {
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../shared/agents/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { ATTEMPTS_MAX, usageLimitWait } from './core/index.ts';
-export { costNotes, notionalPriceNotes } from './plan/notional-prices.ts';
+export { costNotes } from './plan/cost-notes.ts';
+export { notionalPriceNotes } from './plan/notional-prices.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {

@@ -11,7 +11,7 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
-import { HeldLease } from '../../core/host/index.ts';
+import { HeldLease } from '../../core/host/held-lease.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { Registered } from '../../core/ports/index.ts';
 import { InterruptedError } from '../../runtime/embedded/activity.ts';

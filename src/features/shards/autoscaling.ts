@@ -3,7 +3,7 @@
  * long-lived worker process that offers capabilities to others.
  */
 import type { fleet } from '../../core/contracts/index.ts';
-import { HeldLease } from '../../core/host/index.ts';
+import { HeldLease } from '../../core/host/held-lease.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { isHaltScope } from '../../core/protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';

@@ -3,7 +3,7 @@
  * the entity's claim, a lease in the coordination store that all hosts of a state directory share, and may act only while it
  * holds that lease.
  */
-import { HeldLease } from '../../core/host/index.ts';
+import { HeldLease } from '../../core/host/held-lease.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { fleet } from '../../core/contracts/index.ts';
-import { HeldLease, type HeldLeaseOptions } from '../../core/host/index.ts';
+import { HeldLease, type HeldLeaseOptions } from '../../core/host/held-lease.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';

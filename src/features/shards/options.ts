@@ -12,7 +12,8 @@ import {
 import { hostAddress, hostId } from '../../platform/host-address.ts';
 import { aContract, isStoredHaltScope, isToken, formatSubject, withAncestors } from '../../core/protocol/index.ts';
 import { retentionRule } from '../../runtime/embedded/store/pruning/retention.ts';
-import { type AccessRequirement, type FleetActorOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
+import type { FleetActorOptions } from './core/index.ts';
+import { TRUST_MAX, TRUST_MIN, type AccessRequirement } from './core/access.ts';
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
 

@@ -23,14 +23,10 @@ import type { OpenHost } from '../../platform/open-host.ts';
 import { type Contract, isContract } from '../../core/protocol/index.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
-import {
-  requestChecksum,
-  ENTITY_CHARS_MAX,
-  type FleetView,
-  HEALTH_NODE,
-  type HealthNode,
-  type HealthStatus,
-} from './core/index.ts';
+import type { FleetView } from './core/index.ts';
+import { requestChecksum } from './core/request-checksum.ts';
+import { ENTITY_CHARS_MAX } from './core/entities.ts';
+import { HEALTH_NODE, type HealthNode, type HealthStatus } from './core/health.ts';
 import type { Helpers } from './autoscaling.ts';
 import { capabilityOf, validateReceived } from './offer.ts';
 import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';

@@ -8,7 +8,6 @@ import { withCheckedArguments } from './arguments.ts';
 import type { GitIo } from '../../shared/workspace/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { locateRepository } from '../../shared/workspace/repository/open.ts';
 import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -67,6 +66,7 @@ async function open(caller: string, cwd: string, options: { readonly home?: stri
 
 async function openRepository(cwd: string): Promise<Outcome<Runs>> {
   const io: GitIo = { exec: direct };
+  const { locateRepository } = await import('../../shared/workspace/repository/open.ts');
   const found = await locateRepository(io, cwd);
   if (!found.ok) return refuse('missing', found.message, [], found.todo);
   const { top } = found;

@@ -6,7 +6,7 @@
  */
 import { assert, copyJson, errorMessage, type Millis, HighChurnMap } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
-import { Bulkhead } from '../../core/structures/index.ts';
+import { Bulkhead } from '../../core/structures/bulkhead.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo, rejectOnInterruption, InterruptedError } from './activity.ts';
 import type { Blobs } from './blobs.ts';
 import { callAt, embeddedClock } from './clock.ts';

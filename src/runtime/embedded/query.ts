@@ -5,14 +5,8 @@
  */
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import type { Json } from '../../core/kernel/index.ts';
-import {
-  type Query,
-  type QueryAnswer,
-  QueryError,
-  type QueryFilter,
-  type QueryRequest,
-  type RecordWrite,
-} from '../../core/ports/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
+import { QueryError, type Query, type QueryAnswer, type QueryFilter, type QueryRequest } from '../../core/ports/query.ts';
 
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each becomes a condition in one SQL statement

@@ -15,7 +15,7 @@ import {
   type Json,
   OverloadedError,
 } from '../../../core/kernel/index.ts';
-import { packTrace } from '../../../core/ports/index.ts';
+import { packTrace } from '../../../core/ports/trace-context.ts';
 import { referencedBlob, type Contract, scopeKey } from '../../../core/protocol/index.ts';
 import { type Admission, type WaitingSend, WaitingSends } from './admission.ts';
 import type { IdLookup } from './chosen-ids.ts';

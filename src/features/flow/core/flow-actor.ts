@@ -15,7 +15,7 @@
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
-import { unpackTrace } from '../../../core/ports/index.ts';
+import { unpackTrace } from '../../../core/ports/trace-context.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
@@ -23,13 +23,13 @@ import {
   EXPIRY,
   OUTPUT_TABLE,
   type OutputRelease,
-  RANGE_TABLE,
   RELEASE_READ,
   RESULT_AGE_TABLE,
   RESULT_HOLD_TABLE,
   RESULT_TABLE,
   TRIM,
 } from './retention/archive.ts';
+import { RANGE_TABLE } from './retention/output-range.ts';
 import { Arrivals } from './partitions/arrivals.ts';
 import type { ReservationState } from './limits/accounting.ts';
 import { RESERVATION_TABLE } from './limits/reservations.ts';

@@ -22,14 +22,13 @@ export {
 export {
   KEEP_OUTPUTS,
   OUTPUT_TABLE,
-  type OutputRange,
-  RANGE_TABLE,
   type OutputRelease,
   outputKey,
   RESULT_TABLE,
   type ResultRecord,
   type NumberedOutput,
 } from './retention/archive.ts';
+export { type OutputRange, RANGE_TABLE } from './retention/output-range.ts';
 export {
   type Charge,
   ChargeIntent,

@@ -6,7 +6,8 @@
  * stand-in is a local item that waits for the result of an item in another partition.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import { NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
+import type { FailedAttempt } from '../../../core/ports/index.ts';
+import { NO_TRACE, pickTraceContext, unpackTrace, type TraceContext } from '../../../core/ports/trace-context.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
 import type { Amount, Spend } from './limits/budgets.ts';

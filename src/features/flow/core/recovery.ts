@@ -10,7 +10,8 @@
  * - The *broker* is the system agent that hands a request to one of several shards.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import { type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
+import type { Context, Diagnosis } from '../../../core/ports/index.ts';
+import { packTrace, sampledIds } from '../../../core/ports/trace-context.ts';
 import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
 import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';

@@ -20,7 +20,7 @@ import {
   TimeoutError,
 } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/index.ts';
-import { nextRetry, type RetryPolicy } from '../../../core/structures/index.ts';
+import { nextRetry, type RetryPolicy } from '../../../core/structures/retry.ts';
 import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,

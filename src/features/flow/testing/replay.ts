@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { aroundDifference } from '../../../core/host/index.ts';
+import { aroundDifference } from '../../../core/host/replay.ts';
 import {
   canonicalJson,
   checkOptions,

@@ -6,7 +6,7 @@ import { notAgreedError, Proposals } from '../consensus/agreement.ts';
 import type { MemoryParts, Payload } from './client-parts.ts';
 import { SharingMethods } from './client-sharing.ts';
 import type { Agreement, ConsensusOptions } from '../consensus/consensus-options.ts';
-import { isScopeOfUser, isUserScope } from '../core/index.ts';
+import { isScopeOfUser, isUserScope } from '../core/sharing/access.ts';
 import { MemoryRefused, refuseUndefinedUser } from '../errors.ts';
 import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forget.ts';
 import type { MemoryIdentity } from '../keys.ts';

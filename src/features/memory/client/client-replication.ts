@@ -4,15 +4,8 @@ import { checkArgument, checkOptions, hex, is } from '../../../core/kernel/index
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Metrics } from '../../../runtime/embedded/index.ts';
 import type { MemoryParts } from './client-parts.ts';
-import {
-  type MemoryConfig,
-  type PeerState,
-  type ReplicaProblem,
-  type SyncHealth,
-  syncHealth,
-  type SyncMetrics,
-  syncMetrics,
-} from '../core/index.ts';
+import type { MemoryConfig, ReplicaProblem } from '../core/index.ts';
+import { syncHealth, syncMetrics, type PeerState, type SyncHealth, type SyncMetrics } from '../core/sync/sync-health.ts';
 import { LoadIntent } from '../core/scopes/load-requests.ts';
 import type { MemoryIdentity } from '../keys.ts';
 import type { MemoryRecords } from '../records.ts';

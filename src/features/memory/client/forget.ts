@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
-import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from '../core/index.ts';
+import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from '../core/entries/erasures.ts';
 import type { MemoryRecords } from '../records.ts';
 import { removeProposals, type PendingLearnRequest } from '../pending-learns.ts';
 

@@ -9,7 +9,8 @@ import { checkArgument, getField, type Id, is, sha256Hex, TimeoutError, TIMER_MS
 import { guarded } from '../../../platform/callbacks.ts';
 import { type Contract, type Envelope, userHash, userKey } from '../../../core/protocol/index.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
-import { isUserInstance, type MemoryQuestion, type Offer, type PeerState, userInstance } from '../core/index.ts';
+import type { MemoryQuestion, Offer, PeerState } from '../core/index.ts';
+import { isUserInstance, userInstance } from '../core/sharing/access.ts';
 import { MemoryRefused, refuseUndefinedUser } from '../errors.ts';
 import type { MemoryOptions } from '../options.ts';
 import type { MemoryHost } from '../shared/link.ts';

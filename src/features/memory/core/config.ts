@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import { DEFAULT_TRUST } from '../../../core/trust/index.ts';
+import { DEFAULT_TRUST } from '../../../core/trust/trust-table.ts';
 import type { Quota } from './scopes/scope.ts';
 import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './entries/conflicts.ts';
 

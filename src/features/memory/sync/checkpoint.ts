@@ -4,7 +4,7 @@
  * memory can stay open and is not blocked.
  */
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
-import { MemoryActor } from '../core/index.ts';
+import { MemoryActor } from '../core/memory-actor.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { committedRecords } from '../maintenance.ts';

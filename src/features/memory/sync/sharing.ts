@@ -6,7 +6,7 @@
  * - `collective/…` and `control/…`: a federation's memories and its membership.
  * - `universal`: visible to all.
  */
-import { type ScopeSettings, baseScopeName } from '../core/index.ts';
+import { baseScopeName, type ScopeSettings } from '../core/sharing/access.ts';
 import { checkedMemoryOptions, type MemoryOptions } from '../options.ts';
 import { operatingAgent, isOtherAgentsScope } from '../names.ts';
 import { committedRecords } from '../maintenance.ts';

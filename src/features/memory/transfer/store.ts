@@ -7,18 +7,18 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
-import { eachRecord } from '../../../core/ports/index.ts';
+import { eachRecord } from '../../../core/ports/record-source.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
   mayRead,
-  REPLACES,
-  type ScopeSettings,
   parseRequester,
   resolveScopeName,
   baseScopeName,
-} from '../core/index.ts';
+  type ScopeSettings,
+} from '../core/sharing/access.ts';
+import { REPLACES } from '../core/consensus/group.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
 import { type CheckedEntry, contentKey, toExportEntry, type MemoryEntry } from './entries.ts';

@@ -5,16 +5,9 @@ import type { work } from '../../../core/contracts/index.ts';
 import { selectedCloud } from '../../../shared/agents/agent-variables.ts';
 import { type Preset, presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
 import { resolveStatePath } from '../../../shared/agents/state-folders.ts';
-import { priceNotes } from '../../../shared/agents/cost/price-notes.ts';
 
 type Agent = Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>;
 type Env = Readonly<Record<string, string | undefined>>;
-
-/** All that a plan says about the prices of the user's agents. */
-export function costNotes(spec: Pick<work.RunSpec, 'agents' | 'reviewer'>): string[] {
-  const agents = spec.reviewer === undefined ? spec.agents : [...spec.agents, spec.reviewer];
-  return [...priceNotes(agents, process.env), ...notionalPriceNotes(spec)];
-}
 
 /** Returns a note for the plan and for the message of a cost limit, or none if no agent has such a login. */
 export function notionalPriceNotes(

@@ -30,7 +30,7 @@ import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
-import { costNotes } from './notional-prices.ts';
+import { costNotes } from './cost-notes.ts';
 import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';

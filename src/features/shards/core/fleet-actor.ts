@@ -22,7 +22,7 @@ import { fleet } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Actor, ActorInput, AuditEntry, LocalInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
-import { Fence } from '../../../core/structures/index.ts';
+import { Fence } from '../../../core/structures/lease.ts';
 import type { AccessRules } from './access.ts';
 import { Duties, shardActorAddress, type WorkTotals } from './duties.ts';
 import { Entities } from './entities.ts';

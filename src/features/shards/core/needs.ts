@@ -17,7 +17,8 @@
 import { fleet } from '../../../core/contracts/index.ts';
 import { type Id, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
-import { acquireLease, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../core/structures/index.ts';
+import { acquireLease, NO_LEASE, renewLease, type LeaseRecord } from '../../../core/structures/lease.ts';
+import { nextRetry } from '../../../core/structures/retry.ts';
 import { traceFields } from './duties.ts';
 import { canDo, hasHandler, rankBids, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';

@@ -5,8 +5,8 @@
  */
 import type { fleet, memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import { CapabilityMatcher } from '../../../core/structures/index.ts';
-import { Reputation } from '../../../core/trust/index.ts';
+import { CapabilityMatcher } from '../../../core/structures/capability-matcher.ts';
+import { Reputation } from '../../../core/trust/reputation.ts';
 
 export const SHARDS_MAX = 128; // heartbeats are all-to-all, which is 32,000 messages a second at this size
 const QUIET_BEATS = 3; // the number of idle-rate heartbeats that a shard may miss

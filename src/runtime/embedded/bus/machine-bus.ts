@@ -12,7 +12,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Bus, Membership, Receive, Register, Registered } from '../../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
-import { ensurePrivateDirectory } from '../control/index.ts';
+import { ensurePrivateDirectory } from '../control/server.ts';
 import { socketHome } from '../places.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import { SocketHub } from './socket-hub.ts';

@@ -22,7 +22,7 @@ import {
   type Refusal,
 } from '../../../core/protocol/index.ts';
 import { sharedInterval } from '../shared-interval.ts';
-import { fullJitter } from '../../../core/structures/index.ts';
+import { fullJitter } from '../../../core/structures/retry.ts';
 import { AckScheduler, closeIfStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
 import type { SocketLink } from './socket-link.ts';

@@ -15,16 +15,10 @@
  * - A *gated* message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
  */
 import { assert, type Json, type Millis } from '../../../../core/kernel/index.ts';
-import {
-  type Activity,
-  type Context,
-  type ActivityOutcome,
-  packTrace,
-  sampledIds,
-  type FailedAttempt,
-} from '../../../../core/ports/index.ts';
+import type { Activity, Context, ActivityOutcome, FailedAttempt } from '../../../../core/ports/index.ts';
+import { packTrace, sampledIds } from '../../../../core/ports/trace-context.ts';
 import type { Refusal } from '../../../../core/protocol/index.ts';
-import { nextRetry } from '../../../../core/structures/index.ts';
+import { nextRetry } from '../../../../core/structures/retry.ts';
 import { OUTPUT_AGENT } from '../approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import { Accounting } from '../limits/accounting.ts';

@@ -6,7 +6,7 @@
 import { canonicalJson, getField, type Json } from '../../../../core/kernel/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
-import { hashKey } from '../../../../core/structures/index.ts';
+import { hashKey } from '../../../../core/structures/key-table.ts';
 import type { FlowAgent } from '../plan.ts';
 
 /** The partition that holds the output log. */

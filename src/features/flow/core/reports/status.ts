@@ -6,7 +6,7 @@ import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { QuantileSketch } from '../../../../core/structures/quantile.ts';
 import { APPROVAL_TABLE, type ApprovalRecord, countWaiting, OUTPUT_AGENT, TOOL_AGENT } from '../approvals.ts';
-import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from '../retention/archive.ts';
+import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from '../retention/output-range.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from '../limits/budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import type { Release } from '../canary.ts';

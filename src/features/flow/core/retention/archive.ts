@@ -13,6 +13,7 @@ import type { FlowMessage } from '../handlers/run-payload.ts';
 import type { Ending } from '../handlers/steps.ts';
 import { deleteView, type ExpiredView } from '../reports/views.ts';
 import type { ColdEffects } from '../tables.ts';
+import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './output-range.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
@@ -25,8 +26,6 @@ export const RESULT_AGE_TABLE = 'result-age';
 export const RESULT_HOLD_TABLE = 'result-hold';
 /** The prefix of the reads that end such a hold. */
 export const RELEASE_READ = '#release ';
-/** Has a single record, the `OutputRange`. */
-export const RANGE_TABLE = 'output-range';
 /** The key of the timer and of the read that delete what has expired. */
 export const EXPIRY = '#expiry';
 export const TRIM = '#trim';
@@ -46,12 +45,6 @@ export interface NumberedOutput {
   /** Its position in the output log, from 1 and without gaps. */
   readonly number: number;
   readonly message: FlowMessage;
-}
-
-/** The numbers of the outputs that are stored. `first` is greater than `last` if there are none. */
-export interface OutputRange {
-  readonly first: number;
-  readonly last: number;
 }
 
 /** A request to the flow actor, which allows `keepOutputs` to delete the outputs up to the number `through`. */
@@ -79,8 +72,6 @@ export interface ResultRecord extends Ending {
   /** The input's contract, if it has an end user. A user token needs it. */
   readonly type?: string;
 }
-
-export const NO_OUTPUTS: OutputRange = { first: 1, last: 0 };
 
 export function outputKey(number: number): string {
   return String(number).padStart(NUMBER_DIGITS, '0');

@@ -7,7 +7,7 @@
  * first operation whose record is still queued. The special mark `all` means that every entry must be derived again.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import { LargeMap } from '../../../../core/structures/index.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { DOTS_PER_LOG, type LocalDot } from '../log/live-record.ts';
 import type { Log } from '../log/log.ts';
 

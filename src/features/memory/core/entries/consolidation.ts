@@ -8,7 +8,7 @@
 import { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../../core/kernel/index.ts';
 import { mayActOn, mayWrite, resolveScopeName } from '../sharing/access.ts';
-import { LargeMap } from '../../../../core/structures/index.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { contentKey, tagsKey } from './entry-derivation.ts';
 import type { EntryRequests } from './entry-requests.ts';
 import { CONSOLIDATED } from './copy-index.ts';

@@ -13,7 +13,7 @@
 import { memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
-import { cappedAuthority } from '../../../../core/trust/index.ts';
+import { cappedAuthority } from '../../../../core/trust/confidence.ts';
 import {
   isInstanceScope,
   isUserScope,

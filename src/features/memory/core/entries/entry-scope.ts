@@ -15,7 +15,8 @@ import { memory } from '../../../../core/contracts/index.ts';
 import { equalBytes, type Json, type Millis } from '../../../../core/kernel/index.ts';
 import type { KeyedValue } from '../../../../core/ports/index.ts';
 import type { KeyPair } from '../../../../core/protocol/index.ts';
-import { compareStamps, type HybridStamp, LargeMap } from '../../../../core/structures/index.ts';
+import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { Backlog } from './backlog.ts';
 import {
   answerKey,

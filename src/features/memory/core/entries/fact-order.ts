@@ -4,7 +4,7 @@
  * Only explicit dates reorder values. A value without a date follows everything that was stated before it and had started by
  * then. The order is total, so values cannot end each other in a cycle.
  */
-import { compareStamps, type HybridStamp } from '../../../../core/structures/index.ts';
+import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 
 /**
  * Which values a fact may end. It is stored with the fact, so that every replica derives the same result.

@@ -4,7 +4,8 @@
  * erasing the later memory makes the earlier one valid again.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import { compareStamps, type HybridStamp, LargeMap } from '../../../../core/structures/index.ts';
+import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { isInstanceScope, isUserScope } from '../sharing/access.ts';
 import { factKey } from './conflicts.ts';
 import { derivePeriods, type Period, type Statement, type Succession } from './fact-order.ts';

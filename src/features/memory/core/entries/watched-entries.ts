@@ -3,7 +3,8 @@
  * startup the actor reads only these and leaves the other memories on disk.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import { eachRecord, type Effects, type RecordSource } from '../../../../core/ports/index.ts';
+import type { Effects } from '../../../../core/ports/index.ts';
+import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
 
 export const WATCHED_TABLE = 'watched';
 

@@ -5,7 +5,7 @@
  */
 import { concat, equalBytes, utf8 } from '../../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../../core/structures/index.ts';
+import { merkleLeaf, MerkleRange, type MerkleHash } from '../../../../core/structures/merkle.ts';
 import { makeDot, type KeptRecord, type LocalDot } from './live-record.ts';
 import { ByteReader, ByteWriter } from './byte-codec.ts';
 import { AUTHOR_BYTES } from './operation.ts';

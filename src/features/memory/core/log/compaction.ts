@@ -22,7 +22,7 @@
  *   row             sequence · mask · ms · count · 8 bytes of the chain · erased flag · length · header and payload
  */
 import { assert } from '../../../../core/kernel/index.ts';
-import { LargeMap } from '../../../../core/structures/index.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { makeDot, type LocalDot } from './live-record.ts';
 import { ByteReader, type ByteWriter } from './byte-codec.ts';
 import { type Log, type SignedHead, type KeptRows, SIGNATURE_BYTES, addUsage } from './log.ts';

@@ -26,7 +26,8 @@
  * - `folded` counts its applied operations, and `foldable` its valid ones.
  * - `records` has the records created from `base` up to `folded`, and `early` has the log's other records.
  */
-import { LargeMap, RibltSketch } from '../../../../core/structures/index.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
+import { RibltSketch } from '../../../../core/structures/riblt.ts';
 import type { Backlog } from '../entries/backlog.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';

@@ -7,7 +7,7 @@
  * (`aw-set`, `rw-set`), a last-writer-wins or multi-value register (`lww`, `mvr`), or a custom merge function.
  */
 import { compareBytes, equalBytes } from '../../../../core/kernel/index.ts';
-import { compareStamps } from '../../../../core/structures/index.ts';
+import { compareStamps } from '../../../../core/structures/hybrid-clock.ts';
 import { DOTS_PER_LOG, type LiveRecord } from './live-record.ts';
 import { ByteReader } from './byte-codec.ts';
 import type { Log } from './log.ts';

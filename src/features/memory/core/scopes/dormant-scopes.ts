@@ -3,8 +3,9 @@
  * be very many. Most are "dormant": only their names are kept in RAM until they are used.
  */
 import { equalJson, type Json } from '../../../../core/kernel/index.ts';
-import { eachRecord, type RecordSource, type StoredRecord } from '../../../../core/ports/index.ts';
-import { compareStamps, type HybridStamp } from '../../../../core/structures/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
+import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 import { DEFAULT_SCOPE_SETTINGS, isUserScope } from '../sharing/access.ts';
 import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './scope-summary.ts';
 

@@ -16,9 +16,10 @@
 import type { memory } from '../../../../core/contracts/index.ts';
 import { memory as contract } from '../../../../core/contracts/index.ts';
 import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
-import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../../core/ports/index.ts';
+import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { HybridClock } from '../../../../core/structures/index.ts';
+import { HybridClock } from '../../../../core/structures/hybrid-clock.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
   validOperationCount,

@@ -3,7 +3,7 @@
  * in the same transaction as the scope's operations.
  */
 import { hex } from '../../../../core/kernel/index.ts';
-import { compareStamps, type HybridStamp } from '../../../../core/structures/index.ts';
+import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 import type { Log } from '../log/log.ts';
 
 /**

@@ -15,7 +15,8 @@
  */
 import { assert, equalBytes, hex } from '../../../../core/kernel/index.ts';
 import type { Crypto } from '../../../../core/protocol/index.ts';
-import { type HybridClock, RibltSketch } from '../../../../core/structures/index.ts';
+import type { HybridClock } from '../../../../core/structures/index.ts';
+import { RibltSketch } from '../../../../core/structures/riblt.ts';
 import { DOTS_PER_LOG, makeDot, type LocalDot } from '../log/live-record.ts';
 import { Fold, mixHash } from '../log/fold.ts';
 import { checkFork, claimedFork, proveFork } from '../log/fork-proof.ts';

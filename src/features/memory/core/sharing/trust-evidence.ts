@@ -12,8 +12,10 @@
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
-import { LargeMap } from '../../../../core/structures/index.ts';
-import { type Evidence, Reputation, trustTable, type Vouch } from '../../../../core/trust/index.ts';
+import { LargeMap } from '../../../../core/structures/large-map.ts';
+import type { Vouch } from '../../../../core/trust/index.ts';
+import { Reputation, type Evidence } from '../../../../core/trust/reputation.ts';
+import { trustTable } from '../../../../core/trust/trust-table.ts';
 import { DEFAULT_SCOPE_SETTINGS, mayRead, parseRequester, baseScopeName } from './access.ts';
 import type { MemoryConfig } from '../config.ts';
 import { isVerification, TRUST_HOLDS, TRUST_VOUCH } from '../entries/entry-requests.ts';

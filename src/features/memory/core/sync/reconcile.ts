@@ -26,7 +26,7 @@
  *   delta     u8 2 · positions, each with the length and bytes of its payload
  *   position  sequence * 2, or sequence * 2 + 1 and the log id if the log differs from the previous position's
  */
-import { RIBLT_CELL_BYTES } from '../../../../core/structures/index.ts';
+import { RIBLT_CELL_BYTES } from '../../../../core/structures/riblt.ts';
 import { ByteReader, ByteWriter, withWriter } from '../log/byte-codec.ts';
 import { type Log, type LogRefusal, readSegment, type Segment, writeSegment } from '../log/log.ts';
 import { DOTS_PER_LOG, makeDot } from '../log/live-record.ts';

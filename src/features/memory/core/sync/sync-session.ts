@@ -28,7 +28,7 @@
  * A peer that does not know a scope number, because it was restarted, replies `unnamed`. The sender then uses names again.
  */
 import { canonicalJson, concat, equalBytes, fromUtf8, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
-import { RIBLT_CELL_BYTES } from '../../../../core/structures/index.ts';
+import { RIBLT_CELL_BYTES } from '../../../../core/structures/riblt.ts';
 import { ByteReader, type ByteWriter, withWriter } from '../log/byte-codec.ts';
 import {
   answerRequest,

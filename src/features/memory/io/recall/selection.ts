@@ -3,7 +3,7 @@
  * computes their confidence from the caller's trust in their authors.
  */
 import { type memory, memoryMetadata } from '../../../../core/contracts/index.ts';
-import { effectiveConfidence, type Assertion } from '../../../../core/trust/index.ts';
+import { effectiveConfidence, type Assertion } from '../../../../core/trust/confidence.ts';
 
 type MemoryRecord = memory.EngramRecord;
 

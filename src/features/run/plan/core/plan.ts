@@ -17,7 +17,8 @@
  */
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../../core/kernel/index.ts';
-import { buildDag, buildDependencyDag, bounds, heft } from '../../../../core/structures/index.ts';
+import { buildDag, buildDependencyDag } from '../../../../core/structures/dag.ts';
+import { bounds, heft } from '../../../../core/structures/heft.ts';
 import { costLimit } from '../../../../core/budget/cost-limit.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { attemptCounts } from './attempt-counts.ts';

@@ -4,7 +4,7 @@
  */
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
-import { costNotes } from '../../../../features/run/plan/notional-prices.ts';
+import { costNotes } from '../../../../features/run/plan/cost-notes.ts';
 import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/run/config/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
