@@ -39,11 +39,11 @@ export type { UserReport } from '../features/fleet/users/report-types.ts';
 export type { ErasedCounts, ExportedRecord, UserErasure, UserExport, UserMethods } from '../features/fleet/users/types.ts';
 export type { Schedule } from '../features/fleet/schedules/schedules.ts';
 export type { SubscribeOptions, Subscriber } from '../features/fleet/subscriptions.ts';
-export type { ExternalHandler } from '../features/fleet/external/index.ts';
 export { command, type CommandOptions } from '../features/fleet/external/command.ts';
 export { http, type HttpOptions } from '../features/fleet/external/http.ts';
 export { a2a, type A2aOptions } from '../features/fleet/external/a2a.ts';
 export { worker, type WorkerOptions } from '../features/fleet/external/worker.ts';
+export type { ExternalHandler } from '../features/fleet/external/index.ts';
 export type { ProgramOptions } from '../features/fleet/external/programs.ts';
 export type { EndpointOptions } from '../features/fleet/external/endpoint.ts';
 

@@ -196,7 +196,7 @@ describe('the plan', () => {
   it("prices reproductions at their agent's price, and leaves found tasks alone", async () => {
     const yaml =
       'agents: { fix: { command: sh fix.sh, price: 1 }, qa: { command: sh qa.sh, price: 10 } }\nreproduce: qa\ncandidates: 3';
-    const spec = await specOf(['tasks.md', '--agent', 'fix'], yaml);
+    const spec = await specOf(['tasks.md', '--agent', 'fix', '--max-cost', '50'], yaml);
     const [task] = spec.tasks;
     expect(makePlan([task], spec)).toMatchObject({ attemptsMost: 8, costMost: 35e6 });
     expect(makePlan([{ ...task, ...work.WITHOUT_GOAL, given: false }], spec)).toMatchObject({ attemptsMost: 3, costMost: 3e6 });

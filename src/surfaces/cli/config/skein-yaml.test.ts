@@ -98,6 +98,7 @@ describe('the published schema and the parser', () => {
   test('agree about each kind of agent', () => {
     const agents = {
       p: { preset: 'claude', price: 1 },
+      t: { preset: 'codex', price: { input: 1, output: 1 } },
       c: { command: './x {task}' },
       m: { model: 'mistral/small', price: { input: 0.1, output: 0.3 } },
     };
@@ -105,7 +106,7 @@ describe('the published schema and the parser', () => {
     for (const wrong of [
       { preset: 'claude', command: 'x' },
       { command: 'x', baseUrl: 'https://h' },
-      { preset: 'claude', price: { input: 1, output: 1 } },
+      { command: 'x', price: { input: 1, output: 1 } },
     ]) {
       expect(parseSkeinFile(stringify({ agents: { wrong } })).ok || Check(published, { agents: { wrong } })).toBe(false);
     }
