@@ -43,8 +43,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     const sdks = join(import.meta.dirname, '../features/llm/sdks.ts');
     const file = cluster.write('fleet.ts', shopSource(sdks, sdk, model, bank));
     const upReleased = () => {
-      const cli = [installRelease(join(cluster.directory, 'old'))];
-      const copy = cluster.write('old/sdks.ts', readFileSync(sdks, 'utf8'));
+      const cli = [installRelease(join(cluster.directory, 'old'), sdks)];
+      const copy = join(cluster.directory, 'old/sdks.ts');
       return cluster.up(cluster.write('old/fleet.ts', shopSource(copy, sdk, model, bank)), { cli });
     };
     const node = await (isReleased ? upReleased() : cluster.up(file));
