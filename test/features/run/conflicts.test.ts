@@ -107,12 +107,15 @@ describe('a resolution', TIMEOUT, () => {
     expect(outcomes((await together({ a: feature('a'), b: feature('b') })).b)).toEqual(['conflict', 'landed']);
   });
 
-  it('is discarded if a script overwrites the markers and repeats its other edits', async () => {
-    const { together, script, show } = overlapping('generator');
-    const generate = (id) => `touch ${id}.part; ls *.part > setting; ${entry(id)}`;
+  it.each([
+    ['exactly', ''],
+    ['in other words', ' $$'],
+  ])('is discarded if a script overwrites the markers and repeats its other edits %s', async (_, suffix) => {
+    const { together, script, show } = overlapping(`generator-${suffix.length}`);
+    const generate = (id) => `touch ${id}.part; ls *.part > setting; echo "- ${id}${suffix}" >> CHANGES.md`;
     script('merge', generate('b'));
     await together({ a: generate('a'), b: generate('b') }, '--max-attempts', '1');
-    expect(show('skein/1:CHANGES.md')).toBe('# Changes\n- a\n- b');
+    expect(show('skein/1:CHANGES.md').replaceAll(/ \d+/g, '')).toBe('# Changes\n- a\n- b');
   });
 
   it('gives way to a fresh start if the command is a codemod, and doubles nothing', async () => {

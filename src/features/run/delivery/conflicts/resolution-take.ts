@@ -109,7 +109,10 @@ async function inspectResolvedChange(
   };
 }
 
-/** Whether `result` adds to a file of the `given` tree exactly the lines that the change had already added there. */
+/**
+ * Whether `result` adds to a file of the `given` tree what the change had already added there: the same lines or, as a script that
+ * writes a date or a counter does, equally many and nothing else.
+ */
 async function repeatsEdits(
   io: GitIo,
   options: ObjectOptions,
@@ -118,13 +121,16 @@ async function repeatsEdits(
 ): Promise<boolean> {
   const files = new FileLines(io, options, result);
   const edited = await files.changes(await writeTemporaryCommit(options.objects, given.tree), result);
-  const added = (counts: LineCounts = new Map()): string =>
-    [...counts]
-      .flatMap(([line, count]) => (count > 0 ? line : []))
-      .toSorted()
-      .join('');
+  const added = (counts: LineCounts): string[] => [...counts].flatMap(([line, count]) => (count > 0 ? line : [])).toSorted();
   const earlier = await files.changes(given.base, given.change, edited.keys());
-  return [...earlier].some(([path, counts]) => added(counts).trim() !== '' && added(counts) === added(edited.get(path)));
+
+  return [...earlier].some(([path, counts]) => {
+    const edits = edited.get(path)!;
+    const first = added(counts);
+    const again = added(edits);
+    const onlyAdds = again.length === edits.size;
+    return first.join('').trim() !== '' && (onlyAdds ? first.length === again.length : first.join('') === again.join(''));
+  });
 }
 
 /** The files that the agent was given. `labels` are the commits of the two sides, and `names` what messages call them. */
