@@ -63,10 +63,11 @@ it('hosts and policies that know the released edition of a work contract accept 
     standings: _standings,
     reply: _reply,
     only: _only,
+    failOn: _failOn,
     by: _by,
     ...properties
   } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
-  const { shownCostMax: _shown, ...limits } = properties.limits.properties;
+  const { shownCostMax: _shown, day: _day, ...limits } = properties.limits.properties;
   const schema = Type.Object({ ...properties, limits: Type.Object(limits, closed) }, closed);
   const released = defineContract(work.ResumeIntent.type, schema);
   expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
