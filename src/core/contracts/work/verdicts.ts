@@ -18,7 +18,12 @@ export interface CheckVerdict {
   readonly tests: Readonly<Record<string, TestState>> | null;
   /** The totals from the runner's summary, or null if it has none. They reveal a vanished test even if tests have no names. */
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
-  /** Diagnostics normalised to `path: message`, without line numbers, sorted, repeated as often as they occur. */
+  /** Set when the results are the runner's own events or a JUnit report, and not console text. */
+  readonly report?: RunnerReport;
+  /**
+   * Diagnostics, or a runner's errors outside any test. They are normalised to `path: message`, without line numbers, sorted, and
+   * repeated as often as they occur.
+   */
   readonly findings: readonly string[];
   /** Set when the findings were read from SARIF: where each of them is, and the results that the scanner reports as suppressed. */
   readonly sarif?: { readonly results: readonly ScannerResult[]; readonly suppressed: readonly ScannerResult[] };
@@ -27,6 +32,14 @@ export interface CheckVerdict {
   /** The last 4 KiB of output, for display. */
   readonly tail: string;
   readonly output: BlobRef | null;
+}
+
+/** What a check left out. It is complete if both lists are empty. */
+export interface RunnerReport {
+  /** The tests that the runner knew of and did not reach. They are not in the verdict's `tests`. */
+  readonly unreached: readonly string[];
+  /** What else may not have run, each as a noun phrase such as `the tests after the panic in ./cache`. */
+  readonly gaps: readonly string[];
 }
 
 /** One SARIF result. */

@@ -1,0 +1,24 @@
+/** The events that a hook in a test runner reports. Each invocation of a runner writes its own file, with one JSON value per line. */
+import type { work } from '../../../../../core/contracts/index.ts';
+
+export type Runner = 'jest' | 'vitest' | 'mocha' | 'ava' | 'node' | 'pytest' | 'unittest' | 'go';
+
+/** `file` is absolute, or '' if unknown. For Go, it is the package's import path. */
+export type RunnerEvent =
+  /** The first event. `directory` is the runner's working directory. */
+  | { readonly type: 'start'; readonly runner: Runner; readonly directory: string }
+  /** `name` is the name that the runner displays. */
+  | { readonly type: 'test'; readonly file: string; readonly name: string; readonly state: work.TestState | 'unreached' }
+  /** A file or package whose tests did not compile or load. */
+  | { readonly type: 'load-error'; readonly file: string }
+  /** Any other failure outside a test. */
+  | { readonly type: 'error'; readonly file: string; readonly message: string }
+  /** Tests that did not run and have no known names, as a noun phrase. */
+  | { readonly type: 'gap'; readonly what: string }
+  /** The hook does not fit this runner, so the check's text is read instead. */
+  | { readonly type: 'unsupported' }
+  /** The last event. It is missing if the runner died. */
+  | { readonly type: 'end' };
+
+/** Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. */
+export type InstallHook = (directory: string, events: string) => Promise<string>;
