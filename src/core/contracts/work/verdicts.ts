@@ -16,6 +16,8 @@ export interface CheckVerdict {
   readonly exitCode: number | null;
   /** Named tests with their state, or null when the runner's output names none. */
   readonly tests: Readonly<Record<string, TestState>> | null;
+  /** By a test's name, its file relative to the repository. Set when the results are the runner's own events. */
+  readonly files?: Readonly<Record<string, string>>;
   /** The totals from the runner's summary, or null if it has none. They reveal a vanished test even if tests have no names. */
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
   /** Set when the results are the runner's own events or a JUnit report, and not console text. */

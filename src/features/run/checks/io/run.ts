@@ -2,7 +2,7 @@
  * Runs one check in one checkout, without network and within limits, and derives a verdict from its exit status and output.
  * Whether that verdict lets a change land is decided elsewhere.
  */
-import { readdir } from 'node:fs/promises';
+import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
@@ -12,6 +12,7 @@ import { childEnv, freePort } from '../../../../shared/workspace/environment/env
 import { languageEnv } from '../../../../shared/workspace/environment/languages.ts';
 import { editableHook, installHookCommand } from '../../../../shared/workspace/environment/languages-editable.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
+import { withRunnerHooks } from './events/hooks.ts';
 import { findFailingFiles } from './selection/failing-files.ts';
 import { watchReports } from './reports/junit-reports.ts';
 import { compileError, isLoadFailure } from './parse/crashes.ts';
@@ -67,22 +68,24 @@ export function missingProgram({ status, cause }: work.CheckVerdict): string | n
 }
 
 /**
- * Runs the check and builds its verdict from the output and from any JUnit or SARIF report. A failed verdict also gets `clues`:
+ * Runs the check and builds its verdict from its runners' events, its output and any JUnit or SARIF report. A failed verdict also gets `clues`:
  * the output lines that may indicate a cause outside the code, such as a refused connection.
  */
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
   const readNewReports = await watchReports(spec, checkout.directory);
   const readNewScan = await watchSarif(spec, checkout);
-  const result = await runInCheckout(spec.command, spec.directory, checkout, options, spec.timeout);
+  const { result, logs } = await withRunnerHooks(spec, checkout.temp, (command) =>
+    runInCheckout(command, spec.directory, checkout, options, spec.timeout),
+  );
   const { stdout, stderr } = result;
-  const parsedOutput = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
+  const directories = [await realpath(checkout.directory).catch(() => ''), checkout.directory, checkout.temp];
+  const parsedOutput = await parseOutput({ stdout, stderr, logs, directories, kind: spec.kind });
   const output = parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
   const reports = await readNewReports();
-  // A usable JUnit report replaces the test results from the output, so truncated output then does not matter.
-  const baseVerdict =
-    reports === null || 'problem' in reports
-      ? await deriveVerdict(spec, result, parsedOutput, checkout)
-      : await deriveVerdict(spec, { ...result, truncated: false }, { ...parsedOutput, ...reports }, checkout);
+  // A usable JUnit report replaces the other test results. Only events tell what it leaves out.
+  const { text, findings, report = { unreached: [], gaps: [] } } = parsedOutput;
+  const results = reports === null || 'problem' in reports ? parsedOutput : { ...reports, text, findings, report };
+  const baseVerdict = await deriveVerdict(spec, result, results, checkout);
   // Test output could contain text that looks like SARIF. A check that runs tests is therefore read as SARIF only if it declares
   // a report.
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
@@ -154,15 +157,18 @@ export async function deriveVerdict(
   parsedOutput: ParsedOutput,
   checkout: Pick<Checkout, 'directory'>,
 ): Promise<work.CheckVerdict> {
-  const { text } = parsedOutput;
+  const { text, report, files } = parsedOutput;
+  const isTruncated = result.truncated && report === undefined;
   const runsTests = spec.kind === 'tests' || parsedOutput.tests !== null || parsedOutput.counts !== null;
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
     // Truncated output has lost test names, so only the summary counts at its end can be trusted.
-    tests: result.truncated ? null : parsedOutput.tests,
+    tests: isTruncated ? null : parsedOutput.tests,
     counts: parsedOutput.counts,
-    findings: result.truncated || (runsTests && result.exitCode === 0) ? [] : parsedOutput.findings,
+    ...(report && { report }),
+    ...(files && { files }),
+    findings: isTruncated || (runsTests && result.exitCode === 0) ? [] : parsedOutput.findings,
     durationMs: result.durationMs,
     cached: false,
     tail: tail(text),

@@ -16,6 +16,9 @@ export interface TestPair {
   readonly after: NamedTest | null;
 }
 
+/** What tells tests with equal names apart: their file, and their position in it. */
+const NAMESAKE_SUFFIX = /(?: \(in (?:(?! \(in ).)+\.\w+\))?(?: \(\d+\))?$/;
+
 type Tests = work.CheckVerdict['tests'];
 
 /** Returns a pair for each test of `before`, in order, followed by a pair for each new test. Runs in linear time. */
@@ -48,9 +51,10 @@ export function pairTests(before: Tests, after: Tests): TestPair[] {
 /** Returns the name of a test as written in its source, without its file, package, class, suites and parameters. */
 export function testTitle(name: string): string {
   return name
+    .replace(NAMESAKE_SUFFIX, '')
     .split(/ > | › |::/)
     .at(-1)!
-    .replaceAll(/^\S+ (?=Test)|^(?:[\w$]+\.)+[A-Z][\w$]*[.#](?=\w)|(?:\(\))?\[.*\]$|\(\)$| \(\d+\)$/g, '');
+    .replaceAll(/^\S+ (?=Test)|^(?:[\w$]+\.)+[A-Z][\w$]*[.#](?=\w)|(?:\(\))?\[.*\]$|\(\)$/g, '');
 }
 
 /** Keys by which tests are matched, from strictest to loosest. Among similar names, tests in the same state are paired first. */
@@ -68,7 +72,7 @@ function toNamedTests(tests: Tests): NamedTest[] {
 /** Masks the parts of a test name that vary between runs: duplicate counters, parameters, temporary paths, ids and numbers. */
 function normalizeTestName(name: string): string {
   return name
-    .replace(/ \(\d+\)$/, '')
+    .replace(NAMESAKE_SUFFIX, '')
     .replace(/(?<=::\w+)\[.*\]$/, '[]')
     .replaceAll(/\b(?:pytest-of-|tmp[./-]?|temp[./-])[\w./-]{4,}/gi, '#')
     .replaceAll(/\b(?:0x[0-9a-f]+|[0-9a-f]{8}[0-9a-f-]*)\b|\d+(?:\.\d+)?/gi, '#');

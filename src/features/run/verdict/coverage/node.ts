@@ -84,7 +84,7 @@ class NodeCollector implements Collector {
   async instrument(command: string): Promise<string> {
     const preload = join(this.#input.directory, 'preload.cjs');
     await writeFile(preload, `{${this.#processes.preload}}\n{${this.#runners.preload}}\n`);
-    const options = `export NODE_OPTIONS=${singleQuoted(`--require ${JSON.stringify(preload)}`)}`;
+    const options = `export NODE_OPTIONS=${singleQuoted(`--require ${JSON.stringify(preload)}`)}" $NODE_OPTIONS"`;
     // A command such as `NODE_OPTIONS=--experimental-vm-modules jest` would replace the variable.
     const withOwnOptions = command.replaceAll(/(?<=^|[\s;&|(])NODE_OPTIONS=/g, () => 'NODE_OPTIONS="$NODE_OPTIONS "');
     if (!this.#usesV8) return `${options}; ${withOwnOptions}`;

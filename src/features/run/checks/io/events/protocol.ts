@@ -5,10 +5,16 @@ export type Runner = 'jest' | 'vitest' | 'mocha' | 'ava' | 'node' | 'pytest' | '
 
 /** `file` is absolute, or '' if unknown. For Go, it is the package's import path. */
 export type RunnerEvent =
-  /** The first event. `directory` is the runner's working directory. */
-  | { readonly type: 'start'; readonly runner: Runner; readonly directory: string }
-  /** `name` is the name that the runner displays. */
-  | { readonly type: 'test'; readonly file: string; readonly name: string; readonly state: work.TestState | 'unreached' }
+  /** The first event. `directory` is the runner's working directory, and `package` the npm package whose script it is. */
+  | { readonly type: 'start'; readonly runner: Runner; readonly directory: string; readonly package?: string }
+  /** `name` is the name that the runner displays. A suite has a result, but is not counted. */
+  | {
+      readonly type: 'test';
+      readonly file: string;
+      readonly name: string;
+      readonly state: work.TestState | 'unreached';
+      readonly isSuite?: boolean;
+    }
   /** A file or package whose tests did not compile or load. */
   | { readonly type: 'load-error'; readonly file: string }
   /** Any other failure outside a test. */
@@ -19,6 +25,9 @@ export type RunnerEvent =
   | { readonly type: 'unsupported' }
   /** The last event. It is missing if the runner died. */
   | { readonly type: 'end' };
+
+/** A hook sets this variable in its runner, and reports nothing if it is already set: a test has then started that runner. */
+export const INSIDE_RUNNER = 'SKEIN_INSIDE_RUNNER';
 
 /** Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. */
 export type InstallHook = (directory: string, events: string) => Promise<string>;

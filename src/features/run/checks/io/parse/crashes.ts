@@ -19,26 +19,39 @@ export function readLoadFailures(text: string): string[] {
     jestFile = /^FAIL\s+(\S+)/.exec(line)?.[1] ?? jestFile;
     const file = /^(?:✖ (.+) \([\d.]+m?s\)|not ok \d+ - (.+))$/.exec(line)?.slice(1).join('') ?? '';
     const where =
-      /^FAIL\s+(\S+) \[(?:build|setup) failed\]$/.exec(line)?.[1] ?? // go
-      /^error: could not compile `([^`]+)`/.exec(line)?.[1] ?? // cargo
-      /^\[ERROR\] Failed to execute goal \S+:(?:testC|c)ompile .* on project (\S+): Compilation failure/.exec(line)?.[1] ?? // Maven
-      /^(?:> )?Task (:\S*compile\w*) FAILED$/.exec(line)?.[1] ?? // Gradle
-      /^(?:g?make\[\d+\]: \*\*\* \[|FAILED: (?:\[code=\d+\] )?)\S*CMakeFiles\/([^\s/]+)\.dir\//.exec(line)?.[1] ?? // CMake
+      readBuildFailure(line) ??
       /^_+ ERROR collecting (.+) _+$/.exec(line)?.[1] ?? // pytest
       (hasOnlySummary ? readPytestError(line) : undefined) ??
       /^\s*FAIL\s+(?:\S+\s+)?(\S.{0,1000}) \[ \1 \]$/.exec(line)?.[1] ?? // vitest
       (/^\s+● Test suite failed to run$/.test(line) ? jestFile : SCRIPT.test(file) && !isAssertion ? file : '');
-    if (where !== '') found.add(`${where}${UNLOADABLE}`);
+    if (where !== '') found.add(loadFailure(where));
   }
   // With `-rN` as well, pytest only counts them.
   if (hasOnlySummary && found.size === 0) for (let n = 1; n <= collectionErrors; n++) found.add(`unnamed file ${n}${UNLOADABLE}`);
   return [...found].toSorted();
 }
 
+/** Like `readLoadFailures`, but only for compilers, which fail before any runner starts. */
+export function readBuildFailures(text: string): string[] {
+  return [...new Set(lines(text).flatMap((line) => readBuildFailure(line) ?? []))].map(loadFailure);
+}
+
+function readBuildFailure(line: string): string | undefined {
+  return (
+    /^FAIL\s+(\S+) \[(?:build|setup) failed\]$/.exec(line)?.[1] ?? // go
+    /^error: could not compile `([^`]+)`/.exec(line)?.[1] ?? // cargo
+    /^\[ERROR\] Failed to execute goal \S+:(?:testC|c)ompile .* on project (\S+): Compilation failure/.exec(line)?.[1] ?? // Maven
+    /^(?:> )?Task (:\S*compile\w*) FAILED$/.exec(line)?.[1] ?? // Gradle
+    /^(?:g?make\[\d+\]: \*\*\* \[|FAILED: (?:\[code=\d+\] )?)\S*CMakeFiles\/([^\s/]+)\.dir\//.exec(line)?.[1] // CMake
+  );
+}
+
 /** pytest 7 gives no name for a `conftest.py` that fails. */
 function readPytestError(line: string): string | undefined {
   return line.startsWith('ERROR ') ? line.slice('ERROR '.length).split(' - ')[0] || 'test session' : undefined;
 }
+
+export const loadFailure = (where: string): string => `${where}${UNLOADABLE}`;
 
 export function isLoadFailure(finding: string): boolean {
   return finding.endsWith(UNLOADABLE);

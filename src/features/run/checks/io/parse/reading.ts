@@ -7,9 +7,10 @@ import { Worker } from 'node:worker_threads';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { compileCache } from '../../../../../runtime/embedded/compile-cache.ts';
 import { threadFlags } from '../../../../../runtime/embedded/thread-flags.ts';
+import { readRunnerResults, type RunnerResults } from '../events/results.ts';
 import { readLoadFailures } from './crashes.ts';
 import { readFindings } from './findings.ts';
-import { readTests, type TestReport } from './tests.ts';
+import { readTests } from './tests.ts';
 import { plain, relative } from './text.ts';
 
 export interface Output {
@@ -18,11 +19,11 @@ export interface Output {
   /** Temporary directories whose paths are stripped from the output. */
   readonly directories: readonly string[];
   readonly kind: work.CheckSpec['kind'];
+  /** The events of each invocation of a test runner. */
+  readonly logs?: readonly string[];
 }
 
-export interface ParsedOutput extends TestReport {
-  /** Compiler or linter diagnostics. For a test runner, the files and packages whose tests did not compile or load. */
-  readonly findings: readonly string[];
+export interface ParsedOutput extends RunnerResults {
   /** The output without colours and temporary paths. Above 256 KiB, the middle is omitted. */
   readonly text: string;
 }
@@ -38,13 +39,17 @@ function decode(bytes: Uint8Array): string {
 export function parseOutputSync(output: Output): ParsedOutput {
   const text = relative(plain(`${decode(output.stdout)}\n${decode(output.stderr)}`), output.directories);
   const kept = truncateMiddle(text, KEPT_CHARS);
-  const report = readTests(text);
-  if (output.kind === 'tests') return { ...report, findings: readLoadFailures(text), text: kept };
-  if (report.tests === null && report.counts === null) return { ...report, findings: readFindings(text), text: kept };
+  const report = readRunnerResults(output.logs ?? [], text, output.directories) ?? {
+    ...readTests(text),
+    findings: readLoadFailures(text),
+  };
+  if (output.kind === 'tests') return { ...report, text: kept };
+  if (report.tests === null && report.counts === null)
+    return { tests: null, counts: null, findings: readFindings(text), text: kept };
   // A command such as `make check` may run a linter too. The locations in a failing test's output are no findings.
   const hasFailingTests = (report.counts?.failed ?? 0) > 0 || Object.values(report.tests ?? {}).includes('fail');
   const findings = output.kind === 'findings' && !hasFailingTests ? readFindings(text) : [];
-  return { ...report, findings: [...readLoadFailures(text), ...findings], text: kept };
+  return { ...report, findings: [...report.findings, ...findings], text: kept };
 }
 
 function truncateMiddle(text: string, max: number): string {
@@ -63,7 +68,8 @@ const waiting = new Map<number, Waiting>();
 let lastId = 0;
 
 export function parseOutput(output: Output): Promise<ParsedOutput> {
-  if (output.stdout.byteLength + output.stderr.byteLength <= INLINE_BYTES_MAX) return Promise.resolve(parseOutputSync(output));
+  const bytes = [output.stdout, output.stderr, ...(output.logs ?? [])].reduce((sum, part) => sum + part.length, 0);
+  if (bytes <= INLINE_BYTES_MAX) return Promise.resolve(parseOutputSync(output));
   return new Promise((resolve) => {
     lastId += 1;
     waiting.set(lastId, { output, resolve });

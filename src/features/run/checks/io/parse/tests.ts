@@ -27,28 +27,44 @@ interface Reader {
 }
 
 /** With more tests than this, the names are dropped and only the counts are compared. */
-const TESTS_MAX = 200_000;
+export const TESTS_MAX = 200_000;
 const NAME_MAX = 500;
 
 export function readTests(text: string): TestReport {
   const named: NamedResult[] = [];
   let counts: Counts | null = null;
-  for (const [source, all] of splitByPackage(withoutCtestOutput(lines(text))))
-    for (const reader of READERS) {
-      if (!all.some(reader.knows)) continue;
-      const found = reader.read(all);
-      for (const [name, state] of found.named) named.push([source === '' ? name : `${source} > ${name}`, state]);
-      if (found.counts !== null) counts = sum(counts, found.counts);
-    }
-  // Other runners show unittest's output when a test starts it, so it counts only on its own.
-  const unittest = named.length === 0 && counts === null ? readUnittest(lines(text)) : [];
-  if (unittest.length > 0) return buildTestReport(unittest);
+  for (const { source, ...found } of readSections(text, false)) {
+    for (const [name, state] of found.named) named.push([source === '' ? name : `${source} > ${name}`, state]);
+    if (found.counts !== null) counts = sum(counts, found.counts);
+  }
   if (named.length > TESTS_MAX) return { tests: null, counts };
   const tests = named.length === 0 ? null : withUniqueNames(named);
   // If the runner named only some tests, such as the failures, the list is incomplete, so use only the counts.
   if (tests === null || counts === null) return { tests, counts };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
   return { tests: complete ? tests : null, counts };
+}
+
+/** What one runner printed. `source` is its package in a workspace, or ''. */
+export type Section = ReturnType<Reader['read']> & { readonly source: string; readonly runner: string };
+
+/** With `splitsTap`, each TAP document is a section of its own. */
+export function readSections(text: string, splitsTap: boolean): Section[] {
+  const sections: Section[] = [];
+  for (const [source, all] of splitByPackage(withoutCtestOutput(lines(text))))
+    for (const [runner, reader] of Object.entries(READERS)) {
+      const parts =
+        reader === tap && splitsTap
+          ? all
+              .join('\n')
+              .split(/^(?=TAP version \d+$)/m)
+              .map(lines)
+          : [all];
+      for (const part of parts) if (part.some(reader.knows)) sections.push({ source, runner, ...reader.read(part) });
+    }
+  // Other runners show unittest's output when a test starts it, so it counts only on its own.
+  const named = sections.some((found) => found.named.length > 0 || found.counts !== null) ? [] : readUnittest(lines(text));
+  return named.length === 0 ? sections : [{ source: '', runner: 'unittest', named, counts: countResults(named) }];
 }
 
 /** `pnpm -r` prefixes each line of a package with `packages/a test: `, and Turborepo with `a:test: `. */
@@ -59,7 +75,7 @@ export const PACKAGE_PREFIX: RegExp = /^([\w@./-]+)[ :]test(?::[\w-]+)*:(?: |$)/
  * ''.
  */
 function splitByPackage(all: readonly string[]): Map<string, readonly string[]> {
-  if (READERS.some((reader) => all.some(reader.knows))) return new Map([['', all]]);
+  if (Object.values(READERS).some((reader) => all.some(reader.knows))) return new Map([['', all]]);
   const sources = new Map<string, string[]>();
   for (const line of all) {
     const [prefix, source] = PACKAGE_PREFIX.exec(line) ?? [];
@@ -80,27 +96,26 @@ export function buildTestReport(named: readonly NamedResult[]): TestReport {
  * the finishing order of parallel tests does not matter.
  */
 function withUniqueNames(named: readonly NamedResult[]): Record<string, work.TestState> {
-  const states = new Map<string, work.TestState[]>();
-  for (const [name, state] of named) {
-    const key = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
-    const list = states.get(key);
-    if (list === undefined) states.set(key, [state]);
-    else list.push(state);
-  }
-  const order: Record<work.TestState, number> = { fail: 0, skip: 1, pass: 2 };
-  const rows: [string, work.TestState][] = [];
-  for (const [name, list] of states)
-    list
-      .toSorted((a, b) => order[a] - order[b])
-      .forEach((state, index) => rows.push([index === 0 ? name : `${name} (${index + 1})`, state]));
+  const rows = [...Map.groupBy(worstFirst(named), ([name]) => shortenName(name))].flatMap(([name, namesakes]) =>
+    namesakes.map(([, state], index): NamedResult => [index === 0 ? name : `${name} (${index + 1})`, state]),
+  );
   return Object.fromEntries(rows.toSorted((a, b) => (a[0] < b[0] ? -1 : 1)));
 }
 
-function sum(a: Counts | null, b: Counts): Counts {
+export function worstFirst(named: readonly NamedResult[]): NamedResult[] {
+  const order: Record<work.TestState, number> = { fail: 0, skip: 1, pass: 2 };
+  return named.toSorted((a, b) => order[a[1]] - order[b[1]]);
+}
+
+export function shortenName(name: string): string {
+  return name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
+}
+
+export function sum(a: Counts | null, b: Counts): Counts {
   return a === null ? b : { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
 }
 
-function countResults(named: readonly NamedResult[]): Counts {
+export function countResults(named: readonly NamedResult[]): Counts {
   const counts = { passed: 0, failed: 0, skipped: 0 };
   for (const [, state] of named) counts[state === 'pass' ? 'passed' : state === 'fail' ? 'failed' : 'skipped'] += 1;
   return counts;
@@ -504,4 +519,4 @@ function withoutCtestOutput(all: readonly string[]): readonly string[] {
   });
 }
 
-const READERS: readonly Reader[] = [nodeSpec, tap, vitest, jest, mocha, ava, pytest, cargo, go, ctest];
+const READERS: Readonly<Record<string, Reader>> = { node: nodeSpec, tap, vitest, jest, mocha, ava, pytest, cargo, go, ctest };

@@ -1,0 +1,50 @@
+/** Installs the hooks through which test runners report to one run of a check, and collects what they wrote. */
+import { mkdir, mkdtemp, readdir, realpath, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
+import { mayRunTests } from '../detection/script.ts';
+import { readRegularFile } from '../reports/regular-file.ts';
+import { installNodeHook } from './node.ts';
+import type { InstallHook } from './protocol.ts';
+
+const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook };
+
+/** About 300,000 tests. */
+const EVENT_CHARS_MAX = 64 * 1024 * 1024;
+/** A task that is replayed from a cache starts no runner. */
+const WITHOUT_REPLAYS = 'export TURBO_FORCE=true NX_SKIP_NX_CACHE=true; ';
+
+/** Calls `run` with the check's command, preceded by the hooks. `logs` has the events of each invocation of a runner. */
+export async function withRunnerHooks<Result>(
+  spec: work.CheckSpec,
+  temp: string,
+  run: (command: string) => Promise<Result>,
+): Promise<{ result: Result; logs: string[] }> {
+  await mkdir(temp, { recursive: true });
+  const scratch = await mkdtemp(join(await realpath(temp), 'hooks-'));
+  try {
+    const events = join(scratch, 'events');
+    await mkdir(events);
+    let prelude = mayRunTests(spec) ? WITHOUT_REPLAYS : '';
+    for (const [name, install] of Object.entries(HOOKS)) {
+      await mkdir(join(scratch, name));
+      prelude += (await install(join(scratch, name), events)).replace(/;?\s*$/, '; ');
+    }
+    return { result: await run(prelude + spec.command), logs: await readLogs(events) };
+  } finally {
+    await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+  }
+}
+
+/** Returns none unless all can be read, so that the check's text is used instead of a part of its results. */
+async function readLogs(events: string): Promise<string[]> {
+  const logs: string[] = [];
+  let chars = 0;
+  for (const name of (await readdir(events).catch(() => [])).toSorted()) {
+    const log = await readRegularFile(join(events, name));
+    chars += log?.length ?? 0;
+    if (log === null || chars > EVENT_CHARS_MAX) return [];
+    logs.push(log);
+  }
+  return logs;
+}

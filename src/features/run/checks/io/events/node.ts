@@ -1,0 +1,65 @@
+/** The hook for JavaScript runners: a script that every Node process of a check preloads, until one of them is a runner. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
+import { RUNNER_HOOKS } from './node-runners.ts';
+import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
+
+export const installNodeHook: InstallHook = async (directory, events) => {
+  const preload = join(directory, 'events.cjs');
+  const option = `--require ${JSON.stringify(preload)}`;
+  const settings = { events, option, bin: join(directory, 'bin') };
+  await writeFile(preload, `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`);
+  return `export NODE_OPTIONS=${singleQuoted(option)}"\${NODE_OPTIONS:+ $NODE_OPTIONS}"; `;
+};
+
+/** Plain JavaScript for any Node that a project may use. It holds on to the functions that tests may replace. */
+const REPORTING: string = String.raw`
+const { openSync, writeSync, realpathSync } = require('fs'), path = require('path'), Module = require('module');
+const { stringify } = JSON, { env } = process;
+let log = null, hasFailure = false;
+
+function emit(type, fields) {
+  hasFailure = hasFailure || /error/.test(type) || (type === 'test' && fields.state === 'fail');
+  try {
+    writeSync(log, stringify({ type, ...fields }) + '\n');
+  } catch (_) {}
+}
+const emitTest = (file, titles, state, isSuite) =>
+  emit('test', { file: file || '', name: titles.map((title) => title.trim()).filter(Boolean).join(' > '), state, isSuite });
+const emitError = (file, error) => emit('error', { file: file || '', message: String((error && error.message) || error) });
+
+// A mistake in a hook must not reach the runner.
+const guarded = (hook) => (...args) => {
+  try {
+    return hook(...args);
+  } catch (_) {
+    emit('unsupported');
+  }
+};
+
+function before(object, method, hook) {
+  const original = object[method], listener = guarded(hook);
+  if (typeof original !== 'function') throw new Error('no method ' + method);
+  object[method] = function (...args) {
+    listener(this, ...args);
+    return original.apply(this, args);
+  };
+}
+
+// Workers, and programs that tests start, run without the hook.
+function leaveEnvironment() {
+  env.${INSIDE_RUNNER} = '1';
+  env.PATH = (env.PATH || '').replace(SETTINGS.bin + ':', '');
+  env.NODE_OPTIONS = (env.NODE_OPTIONS || '').replace(SETTINGS.option, '').trim();
+  if (!env.NODE_OPTIONS) delete env.NODE_OPTIONS;
+}
+
+function start(runner) {
+  if (log !== null) return;
+  log = openSync(path.join(SETTINGS.events, Date.now() + '-' + process.pid), 'a');
+  emit('start', { runner, directory: process.cwd(), package: env.npm_package_name });
+  leaveEnvironment();
+  process.on('exit', (code) => code && !hasFailure && emitError('', runner + ' failed without a failing test'));
+}
+`;
