@@ -3,6 +3,7 @@
  * regenerated with it.
  */
 import type { work } from '../../core/contracts/index.ts';
+import { comparisonNotes } from '../../core/protocol/runs/completion.ts';
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];
@@ -22,7 +23,7 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
     .map(({ kind, detail }) => `${kind}: ${detail}`);
   // A check that passed has a cause only if it could not verify the change.
   notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
-  notes.push(...conflictNotes(task));
+  notes.push(...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)), ...conflictNotes(task));
   return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
 }
 

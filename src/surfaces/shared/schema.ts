@@ -46,6 +46,7 @@ const Verdict = Type.Object(
     findings: Count,
     durationMs: Count,
     cached: described('True if the result was reused from an identical tree.', Type.Boolean()),
+    notCompared: described('For a check that does not pass: what could hide a new failure.', Type.Optional(Text)),
   },
   closed,
 );
@@ -234,7 +235,7 @@ const Task = Type.Object(
       Type.Optional(Text),
     ),
     completion: described(
-      'For a finished task: `confirmed`, `verified by ...`, `new tests pass; completion not verified` or `no regression; completion not verified`.',
+      'For a finished task: `confirmed`, `verified by ...`, `new tests pass; completion not verified`, `not compared in ...; completion not verified` or `no regression; completion not verified`.',
       Type.Optional(Text),
     ),
     needsReview: described('For a held task: why its change needs review.', Type.Optional(Reasons)),

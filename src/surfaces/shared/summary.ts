@@ -386,8 +386,8 @@ function agentDocument(agent: work.AgentSpec): RunSummary['agents'][number] {
 }
 
 export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks'][number]['verdicts'][number] {
-  const { check, status, cause, passed, failed, skipped, findings, durationMs, cached } = verdict;
-  return { check, status, cause, passed, failed, skipped, findings, durationMs, cached };
+  const { check, status, cause, passed, failed, skipped, findings, durationMs, cached, notCompared } = verdict;
+  return { check, status, cause, passed, failed, skipped, findings, durationMs, cached, ...(notCompared && { notCompared }) };
 }
 
 /**

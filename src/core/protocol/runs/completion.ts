@@ -2,6 +2,12 @@
 
 const NAMES_MAX = 3;
 
+interface CheckOutcome {
+  readonly check?: string;
+  readonly status: string;
+  readonly notCompared?: string;
+}
+
 /**
  * Returns a phrase such as "confirmed (best of 3)", "verified by login.test.ts" or "no regression; completion not verified".
  *
@@ -9,7 +15,7 @@ const NAMES_MAX = 3;
  * that pass with the change but were not shown to fail without it.
  */
 export function completionText(
-  verdicts: readonly { readonly status: string }[],
+  verdicts: readonly CheckOutcome[],
   verifiedBy: readonly string[],
   newTests: readonly string[] = [],
   evidence?: { readonly label: string; readonly candidates?: { readonly total: number } },
@@ -17,6 +23,13 @@ export function completionText(
   const { total = 1 } = evidence?.candidates ?? {};
   const label = evidence?.label === 'confirmed' ? 'confirmed' : weakerLabel(verdicts, verifiedBy, newTests);
   return total > 1 ? `${label} (best of ${total})` : label;
+}
+
+/** One line for each failing check that could hide a new failure. */
+export function comparisonNotes(verdicts: readonly CheckOutcome[]): string[] {
+  return verdicts.flatMap(({ check, notCompared }) =>
+    notCompared === undefined ? [] : `not compared in ${check}: ${notCompared}`,
+  );
 }
 
 interface Labelled {
@@ -80,14 +93,12 @@ export function completionLabel(text: string): 'confirmed' | 'verified' | 'unver
   return text.startsWith('confirmed') ? 'confirmed' : text.startsWith('verified by ') ? 'verified' : 'unverified';
 }
 
-function weakerLabel(
-  verdicts: readonly { readonly status: string }[],
-  verifiedBy: readonly string[],
-  newTests: readonly string[],
-): string {
+function weakerLabel(verdicts: readonly CheckOutcome[], verifiedBy: readonly string[], newTests: readonly string[]): string {
   const more = verifiedBy.length > NAMES_MAX ? ' and others' : '';
   if (verifiedBy.length > 0) return `verified by ${verifiedBy.slice(0, NAMES_MAX).join(', ')}${more}`;
   if (newTests.length > 0) return 'new tests pass; completion not verified';
   const ran = verdicts.some(({ status }) => status === 'green' || status === 'red');
-  return `${ran ? 'no regression' : 'no check ran'}; completion not verified`;
+  const [gap = 'no regression', ...otherGaps] = comparisonNotes(verdicts);
+  const comparison = otherGaps.length === 0 ? gap : `${gap}; and in other checks`;
+  return `${ran ? comparison : 'no check ran'}; completion not verified`;
 }

@@ -1,6 +1,8 @@
 /** Builds the report of `skein check` in stages: empty, with the findings of screening, and with the results of the checks. */
 import type { work } from '../../../core/contracts/index.ts';
+import { comparisonNotes } from '../../../core/protocol/runs/completion.ts';
 import { ProblemError } from '../../../platform/problem.ts';
+import { noPassReason } from '../checks/io/verdicts.ts';
 import { completionEvidence } from '../verdict/core/completion.ts';
 import { missingEvidence } from '../verdict/core/evidence-label.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
@@ -63,7 +65,7 @@ export function reportChecks(
     verdicts,
     flaky,
     unusable: stillUnusable(base, result),
-    notes: [...screened.notes, ...base.notes],
+    notes: [...comparisonNotes(verdicts), ...screened.notes, ...base.notes],
   };
   if (violations.length > 0) return { ...checked, verdict: 'rejected', violations, failure };
   if (untested === undefined && !isJudged(base, result)) return null;
@@ -102,17 +104,12 @@ function isJudged(base: work.BaselineResult, result: work.CheckResult): boolean 
   return usableVerdicts(base, result).length > 0;
 }
 
-/**
- * Returns a reason for review for each check that reports only failing tests. Its output cannot be told from that of a suite
- * that crashed or did not load, which many runners report as a failing test.
- */
+/** Unlike a run, whose later tasks may make them pass, a single change is held even if all tests failed on the base too. */
 function noPassReasons(base: work.BaselineResult, result: work.CheckResult): work.ReviewReason[] {
+  const known = new Set(result.review?.map(({ detail }) => detail));
   return usableVerdicts(base, result)
-    .filter(({ status, passed, failed }) => status === 'red' && passed === 0 && failed > 0)
-    .map(({ check }) => ({
-      kind: 'unusable-check',
-      detail: `${check} reports no passing test. Fix its failures, or make it list the tests that pass (often -v)`,
-    }));
+    .flatMap(noPassReason)
+    .filter(({ detail }) => !known.has(detail));
 }
 
 function usableVerdicts(base: work.BaselineResult, result: work.CheckResult): work.VerdictSummary[] {

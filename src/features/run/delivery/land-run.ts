@@ -18,8 +18,8 @@ import {
 } from '../../../shared/workspace/repository/land-on-user-branch.ts';
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { completionText } from '../../../core/protocol/runs/completion.ts';
-import { RECHECKED_TRAILER, verdictText } from './core/commit-message.ts';
+import { comparisonNotes, completionText } from '../../../core/protocol/runs/completion.ts';
+import { RECHECKED_TRAILER, oneLine, verdictText } from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
@@ -238,7 +238,8 @@ class Lander {
     const uncommitted =
       plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
     const hints = await installHints(io, repository, plan.from, final.to);
-    return { ...report, verdicts: checked.verdicts, notes: [...final.notes, ...report.notes!, ...uncommitted, ...hints] };
+    const notes = [...comparisonNotes(checked.verdicts), ...final.notes, ...report.notes!, ...uncommitted, ...hints];
+    return { ...report, verdicts: checked.verdicts, notes };
   }
 
   #report(
@@ -357,6 +358,6 @@ function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], 
   return message
     .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
     .replace(/^Skein-Completion: .*(?:\nSkein-Requirements: .*)?$/m, (kept) =>
-      tree === null ? `Skein-Completion: ${completionText(verdicts, [])}` : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
+      tree === null ? `Skein-Completion: ${oneLine(completionText(verdicts, []))}` : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
     );
 }

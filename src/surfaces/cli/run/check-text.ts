@@ -45,7 +45,10 @@ export function checkLines(report: CheckReport, exit: number, style: Style): str
     ...labelled('allowed', report.allowed.map(reasonText)),
     ...labelled('flagged', report.flagged.map(reasonText)),
     ...labelled('flaky', report.flaky),
-    ...labelled('note', report.notes),
+    ...labelled(
+      'note',
+      report.notes.filter((note) => !headline(report, exit).endsWith(note)),
+    ),
     ...(failure === '' ? [] : ['', ...failure.split('\n').map(clean)]),
   ];
 }

@@ -15,6 +15,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { baselineOnDemand } from './base-on-demand.ts';
 import type { Checks, CoverageProbe } from './checker.ts';
+import { comparisonGaps } from './comparison-gaps.ts';
 import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { CheckRuns } from './retry.ts';
@@ -155,11 +156,17 @@ async function judgeRuns(
   if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
 
   const passed = await buildResult([]);
+  const summaries = [...passed.verdicts];
+  for (const [at, pair] of outcome.compared.entries()) {
+    const gaps = await comparisonGaps(pair, payload, io);
+    if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: clip(gaps.join('; ')) };
+  }
+
   const withFindings = (examined: Examined | undefined): work.CheckResult => {
     const review = limitReviewReasons([...outcome.review, ...(examined?.review ?? [])]);
     return {
       ...passed,
-      verdicts: verdicts.map((verdict) => withNote(summarizeVerdict(verdict), examined?.checkNotes)),
+      verdicts: summaries.map((summary) => withNote(summary, examined?.checkNotes)),
       ...(review.length === 0 ? {} : { review }),
       ...(outcome.unusable.length === 0 ? {} : { unusable: outcome.unusable.slice(0, REASONS_MAX) }),
       ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),

@@ -10,7 +10,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './detection/redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
-import { verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
+import { noPassReason, summarizeVerdict, verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
 import type { VerdictWithSpec } from './verdicts.ts';
 
 /** Returns the ways in which the `candidate` verdicts are worse than the `baseline`, or fail to fix a check in `mends`. */
@@ -123,6 +123,7 @@ export class Judge {
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
+      else if (before !== undefined && !failsAsBefore(before, after)) review.push(...noPassReason(summarizeVerdict(after)));
       // Unstable tests that failed every time with this change cannot be excused as flaky, so a person decides.
       for (const name of after.persistent ?? [])
         review.push({
@@ -186,4 +187,10 @@ export class Judge {
     const passed = testsInState(before, 'pass');
     return passed.length > 0 && passed.every((test) => after.tests?.[test] === 'pass');
   }
+}
+
+/** Whether no test passed on the base either and no more fail, as when tests were written ahead of the code. */
+function failsAsBefore(before: VerdictWithSpec, after: Verdict): boolean {
+  const { passed, failed } = summarizeVerdict(before);
+  return passed === 0 && summarizeVerdict(after).failed <= failed && withoutResult(before, before.spec) === null;
 }

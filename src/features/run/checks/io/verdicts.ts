@@ -89,6 +89,12 @@ export function summarizeVerdict(verdict: work.CheckVerdict): work.VerdictSummar
   };
 }
 
+/** A check that reports only failing tests needs review, because a suite that crashed or did not load often looks the same. */
+export function noPassReason({ check, status, passed, failed }: work.VerdictSummary): work.ReviewReason[] {
+  const detail = `${check} reports no passing test. Fix its failures, or make it list the tests that pass (often -v)`;
+  return status === 'red' && passed === 0 && failed > 0 ? [{ kind: 'unusable-check', detail }] : [];
+}
+
 /** The verdict of a check that was never started. */
 export function notRunVerdict(cause: string, tail: string = '', durationMs: number = 0): Omit<work.CheckVerdict, 'check'> {
   const nothing = { exitCode: null, tests: null, counts: null, findings: [], cached: false, output: null };

@@ -137,7 +137,7 @@ function shortened(text: string, max: number): string {
         .trimEnd()}...`;
 }
 
-function oneLine(text: string): string {
+export function oneLine(text: string): string {
   return defuseTrailers(printable(text, false)).replace(/ +/g, ' ').trim();
 }
 

@@ -1,10 +1,10 @@
 /**
  * The landing rule: compares the check results (verdicts) of a change with those of the baseline, and returns the violations that
  * reject the change. Missing or skipped tests never reject a change; test-review.ts holds it for review instead. These functions
- * run no check and never throw.
+ * run no check and never throw. A failing check without violations may still hide a failure: see comparison-gaps.ts.
  *
  * A verdict has the state of each named test in `tests`, which is null if the output names none. Its `findings` are diagnostics
- * such as lint, compile or load errors, and `sarif` is the report of a static analysis tool (a "scanner").
+ * such as lint errors or errors outside a test, and `sarif` is the report of a static analysis tool (a "scanner").
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { describeResult, newResults } from './scanner-results.ts';
@@ -104,11 +104,14 @@ function compareTests(
   violations: Violations,
 ): void {
   const { check } = before;
+  const unreached = new Set(before.report?.unreached);
   for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
     if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, flaky)) continue;
     // `was` is null for a new test, whose failure counts only if the check as a whole fails.
     if (was !== null) violations.add('test-failed', `${check}: ${is.name}`);
-    else if (after.status !== 'green') violations.add('test-failed', `${check}: ${is.name} (new)`);
+    else if (after.status !== 'green') {
+      violations.add('test-failed', `${check}: ${is.name} (${unreached.has(is.name) ? 'not reached before' : 'new'})`);
+    }
   }
 }
 

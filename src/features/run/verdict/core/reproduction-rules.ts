@@ -50,6 +50,29 @@ export function remainingFailures(before: ReproductionRun, verdicts: readonly wo
   });
 }
 
+/**
+ * Returns a check that does not show the reproduction passing, although it has no remaining failure. Its tests must be seen to pass
+ * or, if the check names none, it must exit with 0.
+ */
+export function findInconclusive(before: ReproductionRun, verdicts: readonly work.CheckVerdict[]): work.CheckVerdict | undefined {
+  const reproduced = failuresWithoutChange(before);
+  const known = new Set(
+    before.baseline.flatMap(({ tests, report }) => [...Object.keys(tests ?? {}), ...(report?.unreached ?? [])]),
+  );
+  return verdicts.find(({ check, status, tests, report }) => {
+    const failure = reproduced.find((own) => own.check === check);
+    if (failure === undefined) return false;
+    if (tests === null) return status !== 'green';
+    if (report?.unreached.some((test) => !known.has(test))) return true;
+    if (failure.test !== null) return false;
+
+    // The tests did not load without the change, so they are those that the baseline lacks.
+    const added = Object.keys(tests).filter((test) => !known.has(test));
+    const candidates = added.length === 0 && status === 'green' ? Object.keys(tests) : added;
+    return !candidates.some((test) => tests[test] === 'pass');
+  });
+}
+
 /** Returns the names that a reproduction's tests and files may have in a commit. Many runners put the file or class in a test's name. */
 export function asCommitted(
   { tests, paths }: Pick<work.ReproductionResult, 'tests' | 'paths'>,

@@ -71,11 +71,15 @@ export function lostTests(
   }
   // The state of each old test when its previous version ran on the new code.
   const rerun = statesIn(before, previous);
+  // Where a failure stopped the base too, a random order or parallel workers decide which tests are reached.
+  const isCutShort = before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
+  const unreached = new Set(isCutShort ? after.report?.unreached : []);
   for (const { before: old, after: now } of pairTests(before.tests, after.tests)) {
     if (old === null) {
       if (now?.state === 'fail' && after.status === 'green')
         reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
     } else if (now === null) {
+      if (unreached.has(old.name)) continue;
       const state = rerun.get(old.name);
       const oldVersionPasses = state === 'pass' || (state === 'skip' && old.state === 'skip');
       if (!oldVersionPasses || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
@@ -175,7 +179,8 @@ export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstab
   return {
     tests: passingTestsThatWere('fail'),
     unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],
-    whole: now.status === 'green' && (now.tests === null || (old.tests === null && !hadLoadErrors)),
+    whole:
+      now.status === 'green' && testCounts(now)?.passed !== 0 && (now.tests === null || (old.tests === null && !hadLoadErrors)),
   };
 }
 

@@ -17,7 +17,13 @@ import {
 } from '../../checks/io/index.ts';
 import { clip } from '../../core/record-size.ts';
 import { missingReproduction } from '../core/completion.ts';
-import { type Failure, failuresWithoutChange, type ReproductionRun, remainingFailures } from '../core/reproduction-rules.ts';
+import {
+  type Failure,
+  failuresWithoutChange,
+  findInconclusive,
+  type ReproductionRun,
+  remainingFailures,
+} from '../core/reproduction-rules.ts';
 import { requirementResults, type TestOutcomes } from '../core/requirements.ts';
 import { type ReproductionFile, readReproductionFiles, writeReproductionFiles } from './reproduction-files.ts';
 
@@ -88,17 +94,21 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
     given.failsAt?.tree === parentTree
       ? { ok: true, reproduction: given }
       : await validateReproduction({ ...site, probe: undefined, target: { ...site.target, tree: parentTree } }, given, null);
-  if (!validated.ok)
-    return {
-      result: missingReproduction(author, clip(validated.why.split('\n')[0]!, REASON_CHARS_MAX)),
-      files: [],
-      verdicts: [],
-    };
+  const missing = (why: string): Tried => ({
+    result: missingReproduction(author, clip(why, REASON_CHARS_MAX)),
+    files: [],
+    verdicts: [],
+  });
+  if (!validated.ok) return missing(validated.why.split('\n')[0]!);
+
   const before = toRun(site, await readVerdicts(site.io.blobs, validated.reproduction.failsAt!.verdicts));
   const files = await readReproductionFiles(site.io.blobs, given);
   const isFailing = (verdicts: readonly Verdict[]): boolean => remainingFailures(before, verdicts).length > 0;
   const verdicts = (await runInPrivateCheckout(site, given, files, 2, isFailing)).at(-1)!;
   const failures = remainingFailures(before, verdicts);
+  const inconclusive = failures.length === 0 ? findInconclusive(before, verdicts) : undefined;
+  if (inconclusive !== undefined) return missing(`${inconclusive.check} does not show that its tests pass with the change`);
+
   const failing = failures.map(displayName);
   // If the tests did not load without the change, only the run with the change can name them.
   const tests = failuresWithoutChange(before).flatMap((failure) => {

@@ -1,0 +1,77 @@
+/** When a failing check is excused, and what its verdict then says. */
+import { describe, expect, it } from 'vitest';
+import { completionText } from '../../../../src/core/protocol/runs/completion.ts';
+import { scratchProject } from '../../../manual/examples.ts';
+import { outcome, project } from './changes.ts';
+
+const SUITE = {
+  'a.test.mjs': `import test from 'node:test';\ntest('passes', () => {});\ntest('known', () => { throw new Error('old'); });\n`,
+  'package.json': '{"scripts":{"test":"node --test","both":"node --test && node lint.mjs"}}',
+};
+const tap = (...lines: string[]) => ({ 'results.txt': `TAP version 13\n${lines.join('\n')}\n` });
+const TEXT_CHECK = [{ name: 't', kind: 'tests', run: 'cat results.txt; exit 1' } as const];
+const SOURCE_ONLY = { altersChecks: false };
+
+describe('a known failure', { timeout: 120_000 }, () => {
+  it.each(['node --test', 'npm test', "test -e package.json && TZ='UTC' node --test"])(
+    'is no regression in `%s`',
+    async (command) => {
+      const { change } = await project(SUITE, [command]);
+      const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
+      expect(outcome(result)).toEqual([]);
+      expect(completionText(result.verdicts, [])).toBe('no regression; completion not verified');
+    },
+  );
+
+  it.each(['npm run both', 'node --test && node --test b.mjs', 'sh -ec "node --test; false"'])(
+    'leaves later steps of `%s` uncompared',
+    async (command) => {
+      const { change } = await project(SUITE, [command]);
+      const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
+      expect(outcome(result)).toEqual([]);
+      expect(completionText(result.verdicts, [])).toContain(`not compared in ${command}: any other step`);
+    },
+  );
+
+  it('passes with a remark if only text is available', async () => {
+    const { change } = await project(tap('ok - a', 'not ok - b'), TEXT_CHECK);
+    const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
+    expect(outcome(result)).toEqual([]);
+    expect(result.verdicts[0].notCompared).toBe('failures that its console text does not name');
+  });
+
+  it('has its gap named by check, run, pr and land', async () => {
+    const at = scratchProject({ git: true, files: { ...SUITE, 'skein.yaml': 'checks: ["node --test && false"]\n' } });
+    const gap = 'not compared in node --test && false: any other step';
+    const stdout = async (command: string) => (await at.run(command)).stdout;
+
+    const run = JSON.parse(await stdout(`skein run -m 'Add notes' --agent 'sh:echo new > notes.txt'`));
+    expect(run.tasks[0].completion).toContain(gap);
+    expect(JSON.parse(await stdout('skein check skein/1')).notes[0]).toContain(gap);
+    expect(await stdout('skein pr 1')).toContain('not compared: any other step');
+
+    at.write({ 'other.txt': 'moved\n' });
+    at.commit();
+    expect(await stdout('skein land 1')).toContain(gap);
+    expect(await stdout('git log -1')).toContain(`Skein-Completion: ${gap}`);
+  });
+});
+
+describe('a failing check with no passing test', { timeout: 120_000 }, () => {
+  const HOLD = expect.stringContaining('unusable-check t reports no passing test');
+
+  it('holds the change if a test passed on the base', async () => {
+    const { change } = await project(tap('ok - a', 'not ok - b'), TEXT_CHECK);
+    expect(outcome(await change(tap('not ok - b'), SOURCE_ONLY))).toContainEqual(HOLD);
+  });
+
+  it('holds the change if no test ran on the base', async () => {
+    const { change } = await project(tap(), TEXT_CHECK);
+    expect(outcome(await change(tap('not ok - b'), SOURCE_ONLY))).toContainEqual(HOLD);
+  });
+
+  it('accepts the change if the same tests failed on the base', async () => {
+    const { change } = await project(tap('not ok - b'), TEXT_CHECK);
+    expect(outcome(await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY))).toEqual([]);
+  });
+});
