@@ -2,6 +2,7 @@
  * Parses a repository's linter command into its program, options and paths. Options that only affect output, fixing or caching
  * are dropped.
  */
+import { splitWords } from '../../../../shared/agents/split-words.ts';
 
 export interface LintCommand {
   readonly tool: ToolName;
@@ -48,9 +49,7 @@ const DROPPED_FLAGS =
 /** Returns null unless `command` is a plain invocation of one supported linter. */
 export function lintCommand(command: string): LintCommand | null {
   if (/[|;&<>()`$\\\n]/.test(command)) return null;
-  const words = (command.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) =>
-    word.replaceAll(/"([^"]*)"|'([^']*)'/g, '$1$2'),
-  );
+  const words = splitWords(command) ?? [];
   const env: Record<string, string> = {};
   let at = 0;
   for (; at < words.length; at += 1) {

@@ -4,6 +4,8 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
+import { splitUnquoted, splitWords } from '../../../../shared/agents/split-words.ts';
+import { programArgs } from '../../checks/io/detection/script.ts';
 
 export interface CheckLine {
   readonly name: string;
@@ -98,8 +100,7 @@ export function unitTestLines(workspace: string, directory: string, checks: read
  * no tests.
  */
 function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
-  return line
-    .split(/\s*(?:&&|;)\s*/)
+  return splitUnquoted(line, /&&|;/g)
     .map((part) => part.trim())
     .filter((part) => part !== '')
     .flatMap((part) => {
@@ -107,11 +108,7 @@ function expandScripts(line: string, scripts: Readonly<Record<string, string>>, 
         /^(?:npm|pnpm|yarn|bun)\s+(?:run(?:-script)?\s+)?(?:-s\s+|--silent\s+)?([\w:.-]+)(?:\s+--)?(?:\s+(.*))?$/.exec(part);
       const multiScriptCall = /^(?:run-s|run-p|npm-run-all)\s+(.*)$/.exec(part);
       const names =
-        scriptCall === null
-          ? multiScriptCall === null
-            ? []
-            : multiScriptCall[1]!.split(/\s+/).filter((name) => !name.startsWith('-'))
-          : [scriptCall[1] === 't' ? 'test' : scriptCall[1]!];
+        scriptCall === null ? (splitWords(multiScriptCall?.[1] ?? '') ?? []) : [scriptCall[1] === 't' ? 'test' : scriptCall[1]!];
       const known = names.flatMap((name) =>
         Object.keys(scripts).filter(
           (script) => script === name || (name.endsWith('*') && script.startsWith(name.replace(/\*+$/, ''))),
@@ -122,7 +119,7 @@ function expandScripts(line: string, scripts: Readonly<Record<string, string>>, 
           .filter((name) => !/lint|typescript|types?$|format|coverage:|build/.test(name))
           .flatMap((name) => expandScripts(scripts[name]!, scripts, depth + 1));
       const bare = withoutCoverage(part);
-      const words = bare.split(/\s+/).filter((word) => !/^[A-Z_]+=/.test(word) && word !== 'npx' && word !== 'cross-env');
+      const words = programArgs(bare);
       return words.length === 0 || NON_TEST_PROGRAMS.test(words[0]!) ? [] : [bare];
     });
 }

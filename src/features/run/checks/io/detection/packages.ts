@@ -2,9 +2,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
+import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 import { type Buildable, entryPoints } from './built-packages.ts';
 import { matchesWorkspaceGlob, pathInDirectory, PACKAGES_MAX } from './projects.ts';
-import { programArgs, splitChain, words } from './script.ts';
+import { programArgs } from './script.ts';
 import { INSTALL, onPath } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -132,7 +133,7 @@ export function installCommand(manager: PackageManager): string {
 
 /** Whether a command line starts the package manager. A call inside a script shows only when the command runs. */
 export function callsManager(line: string, { name }: PackageManager): boolean {
-  return (splitChain(line) ?? []).some((command) => programArgs(command)[0] === name && !words(command).includes('npx'));
+  return (splitChain(line) ?? []).some((command) => programArgs(command)[0] === name && !splitWords(command)?.includes('npx'));
 }
 
 /** Returns the packages whose dependencies are declared but not installed. */

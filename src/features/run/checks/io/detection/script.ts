@@ -3,59 +3,18 @@
  * verdicts, so that a failing linter does not hide the tests after it. Splitting is conservative: a line with pipes, `;`, `||`,
  * substitutions, redirections or unclosed quotes is left whole.
  */
+import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
+
+export { splitChain };
 
 /** `npm run` calls nested deeper than this are not expanded. Real scripts have two or three levels. */
 const NESTING_MAX = 8;
 /** Bounds the expansion of scripts that select each other by pattern, which could grow exponentially. */
 const CALLS_MAX = 500;
 
-/** Returns the top-level parts of an `&&` chain, or null if the line has any other shell syntax. Runs in linear time. */
-export function splitChain(line: string): string[] | null {
-  const parts: string[] = [];
-  let start = 0;
-  let quote = '';
-  for (let at = 0; at < line.length; at += 1) {
-    const char = line[at]!;
-    if (quote === "'") {
-      if (char === "'") quote = '';
-    } else if (char === '\\') {
-      at += 1;
-    } else if (char === '`' || (char === '$' && line[at + 1] === '(')) {
-      return null;
-    } else if (quote === '"') {
-      if (char === '"') quote = '';
-    } else if (char === '"' || char === "'") {
-      quote = char;
-    } else if (char === '&' && line[at + 1] === '&') {
-      parts.push(line.slice(start, at).trim());
-      start = at + 2;
-      at += 1;
-    } else if ('|;&<>(){}\n\r'.includes(char) && !(char === '{' && line[at - 1] === '$') && !isBrace(line, at)) {
-      return null;
-    } else if (char === '#' && (at === 0 || /\s/.test(line[at - 1]!))) {
-      return null;
-    }
-  }
-  if (quote !== '') return null;
-  parts.push(line.slice(start).trim());
-  return parts.includes('') ? null : parts;
-}
-
-/** Whether a brace is part of a word, as in `{a,b}` or `${name}`. A standalone ` { ` groups commands. */
-function isBrace(line: string, at: number): boolean {
-  const char = line[at];
-  if (char !== '{' && char !== '}') return false;
-  return !/[\s;]/.test(line[at - 1] ?? ' ') || !/[\s;]/.test(line[at + 1] ?? ' ');
-}
-
-/** Splits a simple command into unquoted words. Approximate, but enough to recognise a program and its options. */
-export function words(command: string): string[] {
-  return (command.match(/"[^"]*"|'[^']*'|[^\s"']+/g) ?? []).map((word) => word.replaceAll(/^["']|["']$/g, ''));
-}
-
 /** Returns the program and its arguments, skipping prefixes such as `NAME=value`, `cross-env`, `npx`, `c8` and `nyc`. */
 export function programArgs(command: string): string[] {
-  const list = words(command);
+  const list = splitWords(command) ?? [];
   let at = 0;
   for (; at < list.length; at += 1) {
     const word = list[at]!;
@@ -163,7 +122,7 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
 
   /** Expands `run-s lint test:*` and `pnpm run /^test:/` to one call per script. Any other part is returned unchanged. */
   function expandPatterns(part: string, callStack: readonly string[]): string[] {
-    const [tool = '', ...rest] = words(part);
+    const [tool = '', ...rest] = splitWords(part) ?? [];
     const names = Object.keys(scripts).filter((each) => !callStack.includes(each));
     // Support only prefix patterns, so that a regular expression from the repository is never compiled.
     const prefix =

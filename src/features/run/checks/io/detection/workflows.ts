@@ -1,7 +1,7 @@
 /** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
-import { splitChain } from './script.ts';
+import { splitChain, splitUnquoted } from '../../../../../shared/agents/split-words.ts';
 import type { Tree } from './tree.ts';
 
 export interface Step {
@@ -93,7 +93,7 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
     });
     // `script` continues in the shell of `before_script`, and so in its directory.
     const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
-    const moves = before.flatMap((text) => text.split(/\n|&&/)).filter((command) => /^\s*cd\s/.test(command));
+    const moves = before.flatMap((text) => splitUnquoted(text, /\n|&&/g)).filter((command) => /^\s*cd\s/.test(command));
     return splitSteps([...moves, ...toStrings(job.script)].join('\n'), { file, directory: '', obstacle });
   });
 }
@@ -121,8 +121,8 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   let { directory, obstacle } = start;
   const steps: Step[] = [];
   const lines = script.replaceAll(/\\\r?\n\s*/g, '').split('\n');
-  for (const line of lines.map((each) => each.replace(/(?:^|\s)#[^'"]*$/, '').trim())) {
-    if (line === '' || line.startsWith('#')) continue;
+  for (const line of lines.map((each) => splitUnquoted(each, /(?:^|\s)#/g)[0]!.trim())) {
+    if (line === '') continue;
     for (const command of splitChain(line) ?? [line]) {
       const cdTarget = /^cd\s+(["']?)(\S+)\1$/.exec(command)?.[2];
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);

@@ -9,7 +9,7 @@
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { type Import, scanImports } from './imports.ts';
-import { splitChain } from '../detection/script.ts';
+import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 
 export interface ModuleGraph {
   readonly modules: ReadonlyMap<string, ModuleNode>;
@@ -269,7 +269,7 @@ const OPTIONS_WITH_VALUE: Readonly<Record<Runner, RegExp>> = {
  */
 function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
-  const all = shellWords(command);
+  const all = splitWords(command) ?? [];
   const env: string[] = [];
   const launchers: string[] = [];
   let at = 0;
@@ -304,11 +304,6 @@ function testCommand(command: string): TestCommand | null {
   }
   if (runner === 'vitest' && runnerWords[1] !== 'run' && !runnerWords.includes('--run')) return null;
   return { runner, env, words: [...launchers, ...runnerWords], files };
-}
-
-/** Splits a command into words and removes the quotes: `a='b c' "d"` gives `a=b c` and `d`. */
-export function shellWords(command: string): string[] {
-  return (command.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) => word.replaceAll(/"([^"]*)"|'([^']*)'/g, '$1$2'));
 }
 
 const isRunner = (word: string): boolean =>

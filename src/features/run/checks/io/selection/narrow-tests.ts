@@ -5,10 +5,10 @@
 import { posix } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
-import { narrow, runnerOf, shellWords, testFiles } from './affected.ts';
+import { narrow, runnerOf, testFiles } from './affected.ts';
 import { fileInTestName } from './failing-files.ts';
 import { isWithin } from '../detection/projects.ts';
-import { splitChain } from '../detection/script.ts';
+import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 import { testsInState, type Verdict } from '../verdicts.ts';
 
 type Check = Pick<work.CheckSpec, 'command' | 'directory'>;
@@ -165,7 +165,7 @@ function parse(command: string): { runner: Runner; start: string; options: strin
   if (runner === undefined || splitChain(command)?.length !== 1) return null;
   const start = runner.start.exec(command)![0];
   if (/[$\\*?~]/.test(command.slice(start.length))) return null;
-  const words = shellWords(command.slice(start.length));
+  const words = splitWords(command.slice(start.length)) ?? [];
   const options: string[] = [];
   const targets: string[] = [];
   for (let at = 0; at < words.length; at += 1) {

@@ -1,4 +1,5 @@
 /** Splits shell text into simple commands, well enough to see which programs and files it names. It never throws. */
+import { unquote } from '../../../../../core/kernel/shell-quote.ts';
 
 export interface SimpleCommand {
   /** The unquoted words. The target of a redirection is left out, except that of `<`. */
@@ -56,7 +57,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
       endWord();
       isRedirected = true;
     } else if (/^(\\\r?\n|\s+|<)$/.test(token)) endWord();
-    else word = (word ?? '') + (token.length > 1 && /^["']/.test(token) ? token.slice(1, -1) : token.replaceAll(/\\(.)/g, '$1'));
+    else word = (word ?? '') + unquote(token);
   }
   endCommand(false);
   return found;
