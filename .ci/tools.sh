@@ -10,7 +10,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners agents actionlint ;;
+    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -167,6 +167,13 @@ install_runners() {
     python3 -m venv --clear --without-pip "$prefix/python" &&
     python3 -m pip --python "$prefix/python/bin/python" install --quiet pytest-cov==7.0.0 pytest-xdist==3.8.0 django==5.2.7 &&
     touch "$prefix/ready"
+}
+
+# A second release of Python, pytest, Django and Go.
+install_other_runners() {
+  local prefix="$tools-other-runners"
+  [ -x "$prefix/bin/tox" ] ||
+    micromamba create -y -q -p "$prefix" -c conda-forge python=3.14 pytest=8.4.2 pytest-rerunfailures=16.6.1 django=6.0.3 tox=4.50.3 go-nocgo=1.25
 }
 
 # PDM accepts hishel 2, but fails with it.

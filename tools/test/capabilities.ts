@@ -77,6 +77,7 @@ const PATTERNS = {
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
     'test/real/{earlier-version,git,land,secrets}',
+    'test/real/{go,python}-events',
     'examples/delegation/**',
   ],
 } as const;

@@ -15,6 +15,7 @@ export {
 export { table, type Table } from './environment/install/files.ts';
 export { parseRequirements } from './environment/install/python-requirements.ts';
 export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
+export { writeSitecustomize } from './environment/sitecustomize.ts';
 export { dependencyStamp, languageEnv } from './environment/languages.ts';
 export { externalLinkTargets, linkNodeModules } from './environment/link-node-modules.ts';
 export { currentCopies, freshCopies, needsCopies } from './environment/private-copies.ts';

@@ -14,12 +14,13 @@ import { join } from 'node:path';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { entryAt, realPath } from '../../../runtime/embedded/paths.ts';
 import { editableSites } from './languages.ts';
+import { writeSitecustomize } from './sitecustomize.ts';
 
 /** Python reads `.pth` files in alphabetical order. This name makes the hook run after those of editable installs. */
 const PTH_NAME = 'zzz-skein-checkout.pth';
 
 const HOOK = `
-import importlib.machinery, importlib.util, os, sys
+import importlib.util, os, sys
 
 def moved(path):
     real = os.path.realpath(path)
@@ -58,25 +59,12 @@ for name, module in list(sys.modules.items()):
 `;
 
 /**
- * Python imports `sitecustomize` after the `.pth` files. Skein's `sitecustomize` module hides any that the user has, so this code
- * runs the user's module too.
- */
-const NEXT_SITECUSTOMIZE = `
-here = os.path.dirname(__file__)
-sys.path[:] = [entry for entry in sys.path if entry != here]
-hidden = importlib.machinery.PathFinder.find_spec("sitecustomize")
-if hidden is not None:
-    sys.modules["sitecustomize"] = importlib.util.module_from_spec(hidden)
-    hidden.loader.exec_module(sys.modules["sitecustomize"])
-`;
-
-/**
  * Writes the hook into a new directory in `temp` and returns that directory, which the caller puts first on PYTHONPATH. The
  * directory must be new, because earlier programs may have tampered with anything in `temp`.
  */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
-  await writeFile(join(directory, 'sitecustomize.py'), (await hookFor(clone, source)) + NEXT_SITECUSTOMIZE, { flag: 'wx' });
+  await writeSitecustomize(directory, await hookFor(clone, source));
   await writeFile(join(directory, PTH_NAME), await pthFor(clone, source), { flag: 'wx' });
   return directory;
 }

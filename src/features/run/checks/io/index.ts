@@ -5,6 +5,8 @@ export { checkActivity, type Accepted, type Examined, type CheckRules, type Stag
 export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } from './checker.ts';
 export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detection/detect.ts';
+export { preloadInPython } from './events/python.ts';
+export { shimPrograms } from './events/shims.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';
 export { fileInTestName } from './selection/failing-files.ts';

@@ -2,10 +2,9 @@
 import { glob, mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
-import { readRegularFile } from '../../checks/io/index.ts';
+import { readRegularFile, shimPrograms } from '../../checks/io/index.ts';
 import { sourceViews } from '../core/screening/source-views.ts';
 import { type Collector, type CollectorInput, LOST_REPORT, type Observation } from './collector.ts';
-import { shimPrograms } from './shims.ts';
 
 /** `import/path/file.go:line.column,line.column statements count` */
 const BLOCK = /^(.+):(\d+)\.(\d+),(\d+)\.(\d+) [1-9]\d* (\d+)$/gm;

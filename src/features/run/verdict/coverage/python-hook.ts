@@ -12,24 +12,6 @@
  * If the project runs coverage.py, as with pytest-cov, the hook also has it write a report of the changed files to `REPORTS`.
  */
 
-/** Also valid Python 2. It hides any other `sitecustomize`, such as the hook for editable installs, and so runs that one too. */
-export const SITECUSTOMIZE = `
-import os, sys
-try:
-    if sys.version_info >= (3, 6):
-        import _skein_coverage
-finally:
-    here = os.path.dirname(__file__)
-    sys.path[:] = [entry for entry in sys.path if entry != here]
-    this = sys.modules.pop("sitecustomize")
-    try:
-        import sitecustomize
-    except ImportError:
-        pass
-    finally:
-        sys.modules.setdefault("sitecustomize", this)
-`;
-
 /** Expects `ROOT`, `LOG`, `REPORTS` and `FILES`, a list of (path, changed lines). */
 export const TRACER: string = String.raw`
 import atexit, os, sys

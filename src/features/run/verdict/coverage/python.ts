@@ -1,14 +1,11 @@
 /** Measures Python files with a hook that Python loads from PYTHONPATH at startup. It needs only the standard library. */
-import { mkdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
-import { readRegularFile } from '../../checks/io/index.ts';
+import { preloadInPython, readRegularFile } from '../../checks/io/index.ts';
 import { type Collector, type CollectorInput, LOST_REPORT, type Observation } from './collector.ts';
-import { SITECUSTOMIZE, TRACER } from './python-hook.ts';
+import { TRACER } from './python-hook.ts';
 import { pythonStatements } from './python-statements.ts';
-import { shimPrograms } from './shims.ts';
 
-const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv'];
 const VERSIONED_PROGRAMS = Array.from({ length: 10 }, (_, index) => `python3.${index + 6}`);
 const ASSIGNMENT = /(?<=^|[\s;&|(])PYTHONPATH=(?=[^\s;&|])(?!""|'')/g;
 const DISPLACED = "another tool replaced Python's trace function, and its report leaves the file out";
@@ -23,19 +20,13 @@ export async function pythonCollector({ root, directory, files }: CollectorInput
     FILES: files.map(({ path, text, lines }) => [path, statementLines(text, lines)]),
   };
   const constants = Object.entries(settings).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
-  await mkdir(hook);
-  await writeFile(join(hook, 'sitecustomize.py'), SITECUSTOMIZE);
-  await writeFile(join(hook, '_skein_coverage.py'), constants.join('') + TRACER);
+  const preload = await preloadInPython(directory, '_skein_coverage', constants.join('') + TRACER, VERSIONED_PROGRAMS);
   await writeFile(log, '');
-  // A check may set its own PYTHONPATH. The shims restore the hook for programs on PATH, and rewriting the assignment keeps it for
-  // the others.
-  const prepend = `export PYTHONPATH=${singleQuoted(hook)}"\${PYTHONPATH:+:$PYTHONPATH}"`;
-  const restore = `case "$PYTHONPATH:" in ${singleQuoted(hook)}:*) ;; *) ${prepend} ;; esac`;
-  const shims = await shimPrograms(directory, [...PROGRAMS, ...VERSIONED_PROGRAMS], restore);
+  // Rewriting the check's own PYTHONPATH keeps the hook for programs that are not on PATH.
   const needsNoQuotes = /^[\w./-]+$/.test(hook);
   return {
     instrument: (command) =>
-      Promise.resolve(`${prepend}; ${shims}${needsNoQuotes ? command.replaceAll(ASSIGNMENT, `$&${hook}:`) : command}`),
+      Promise.resolve(`${preload}${needsNoQuotes ? command.replaceAll(ASSIGNMENT, `$&${hook}:`) : command}`),
     async collect() {
       const events = (await readRegularFile(log))?.split('\n');
       const fields = [...new Set(events)].map((event) => event.split('\t'));

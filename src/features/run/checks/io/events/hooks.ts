@@ -4,10 +4,12 @@ import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { mayRunTests } from '../detection/script.ts';
 import { readRegularFile } from '../reports/regular-file.ts';
+import { installGoHook } from './go.ts';
 import { installNodeHook } from './node.ts';
 import type { InstallHook } from './protocol.ts';
+import { installPythonHook } from './python.ts';
 
-const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook };
+const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook, python: installPythonHook, go: installGoHook };
 
 /** About 300,000 tests. */
 const EVENT_CHARS_MAX = 64 * 1024 * 1024;

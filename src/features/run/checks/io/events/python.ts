@@ -1,0 +1,26 @@
+/** Loads hooks into the Python processes of a check. A Python that ignores PYTHONPATH, as with `-I`, runs without them. */
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
+import { writeSitecustomize } from '../../../../../shared/workspace/environment/sitecustomize.ts';
+import type { InstallHook } from './protocol.ts';
+import { PYTHON_RUNNER_HOOKS } from './python-runners.ts';
+import { shimPrograms } from './shims.ts';
+
+const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv'];
+
+export const installPythonHook: InstallHook = (directory, events) =>
+  preloadInPython(directory, '_skein_events', `EVENTS = ${JSON.stringify(events)}${PYTHON_RUNNER_HOOKS}`);
+
+/** Writes the module to `directory`/hook, and returns shell commands after which Python 3.6 or later imports it at startup. */
+export async function preloadInPython(directory: string, name: string, code: string, aliases: string[] = []): Promise<string> {
+  const hook = join(directory, 'hook');
+  await mkdir(hook);
+  await writeFile(join(hook, `${name}.py`), code);
+  await writeSitecustomize(hook, `try:\n    import ${name}\nexcept Exception:\n    pass`);
+
+  // A check may set its own PYTHONPATH, so the shims restore the hook.
+  const prepend = `export PYTHONPATH=${singleQuoted(hook)}"\${PYTHONPATH:+:$PYTHONPATH}"`;
+  const restore = `case "$PYTHONPATH:" in ${singleQuoted(hook)}:*) ;; *) ${prepend} ;; esac`;
+  return `${prepend}; ${await shimPrograms(directory, [...PROGRAMS, ...aliases], restore)}`;
+}
