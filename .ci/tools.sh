@@ -10,7 +10,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners agents actionlint ;;
+    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -174,6 +174,15 @@ install_other_runners() {
   local prefix="$tools-other-runners"
   [ -x "$prefix/bin/tox" ] ||
     micromamba create -y -q -p "$prefix" -c conda-forge python=3.14 pytest=8.4.2 pytest-rerunfailures=16.6.1 django=6.0.3 tox=4.50.3 go-nocgo=1.25
+}
+
+# The last two major versions of each JavaScript test runner, and programs that start them.
+install_runner_versions() {
+  local prefix="$tools-runner-versions" install=(npm install --ignore-scripts --loglevel=error --prefix)
+  [ ! -f "$prefix/ready" ] || return 0
+  "${install[@]}" "$prefix/latest" jest@30.5.2 vitest@5.1.2 mocha@12.0.3 ava@8.6.0 turbo@2.11.18 nx@24.1.1 tape@5.12.0 &&
+    "${install[@]}" "$prefix/previous" jest@29.7.0 vitest@4.1.12 mocha@11.8.0 ava@7.0.0 &&
+    npm install --loglevel=error --prefix "$prefix/node" node@22.18.0 && touch "$prefix/ready"
 }
 
 # PDM accepts hishel 2, but fails with it.

@@ -9,7 +9,7 @@ export { preloadInPython } from './events/python.ts';
 export { shimPrograms } from './events/shims.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';
-export { fileInTestName } from './selection/failing-files.ts';
+export { fileInTestName } from './selection/narrow-tests.ts';
 export { loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirstFailure } from './selection/narrow-tests.ts';
 export { isWithin } from './detection/projects.ts';
 export { withRunnerCommand } from './selection/runner-command.ts';

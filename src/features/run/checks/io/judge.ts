@@ -152,6 +152,7 @@ export class Judge {
     const unstable = [...this.unstable, ...(after.flaky ?? [])];
     const found = this.#rule([before], [after], unstable, []);
     const hasNames = Boolean(after.failing?.length) && (before.status === 'green' || Boolean(before.failing?.length));
+    if (before.tests !== null && after.tests !== null) return found;
     if (!hasNames || unstable.includes(after.check) || (found.length === 0 && before.status === 'green')) return found;
     // The runner names only its failing tests, so the rule has compared only counts. Equal counts could hide a new failure behind
     // a fixed one. Compare by name too, treating a test that fails only now as having passed before.

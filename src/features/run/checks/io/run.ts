@@ -5,6 +5,7 @@
 import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { registryConfiguration } from '../../../../shared/workspace/environment/credentials.ts';
@@ -13,7 +14,6 @@ import { languageEnv } from '../../../../shared/workspace/environment/languages.
 import { editableHook, installHookCommand } from '../../../../shared/workspace/environment/languages-editable.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
 import { withRunnerHooks } from './events/hooks.ts';
-import { findFailingFiles } from './selection/failing-files.ts';
 import { watchReports } from './reports/junit-reports.ts';
 import { compileError, isLoadFailure } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
@@ -92,10 +92,10 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
   const verdict = scan === null ? baseVerdict : withScan(baseVerdict, scan);
   if (verdict.status !== 'green') {
-    // If there are counts but no complete list of tests, keep at least the names of the failing tests.
-    const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
-    const failingFiles = findFailingFiles(verdict, parsedOutput.text, checkout.directory, spec.directory);
-    return { ...verdict, ...failing, failingFiles, output, clues: extractClues(parsedOutput.text) };
+    // This verdict, or a stored baseline from text, may have no complete list of tests. The failing ones are then compared.
+    const mayLackNames = verdict.tests === null || verdict.files !== undefined;
+    const failing = mayLackNames && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
+    return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
   const missing = reports !== null && 'problem' in reports;
@@ -214,7 +214,9 @@ export async function deriveVerdict(
       'red',
       `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError}`,
     );
-  const crash = runsTests && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
+  const hasCrashed = runsTests && !verdict.findings.every(isErrorOutsideTests);
+  const outside = hasRunTests ? verdict.findings.filter(isErrorOutsideTests).join('; ') : '';
+  const crash = hasCrashed ? compileError(text) || firstError(text) : outside;
   return withStatus('red', crash || describeFailures(verdict, text) || firstError(text) || `exit code ${result.exitCode}`);
 }
 

@@ -7,6 +7,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import {
   formatMissingFilesHint,
@@ -70,7 +71,7 @@ export class Diagnosis {
   /** Returns why the check fails only inside Skein, if its output shows that. */
   async outsideCode(verdict: Verdict): Promise<Cause | null> {
     // Skip a check with lint findings. They quote the code, so their text could be mistaken for an error of the tool.
-    if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
+    if (verdict.status === 'green' || verdict.findings.some(isDiagnostic)) return null;
     const passedEnv = this.#childEnv();
     return causeOutsideCode(verdict.clues ?? [], {
       repository: this.#target.repository,
@@ -173,7 +174,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
   const { passed, failed } = summarizeVerdict(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
   // Some runners count a file that fails to load as a failing test, so only failures beyond `unloadable` are real results.
-  if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;
+  if (passed > 0 || failed > unloadable || verdict.findings.some(isDiagnostic)) return null;
   if (unloadable > 0 || verdict.counts !== null)
     return {
       cause: `It fails before any test runs: ${cause}`,
@@ -192,4 +193,8 @@ function remedyForUnavailable(cause: string): string {
   if (cause.includes('SARIF')) return 'Correct the command of the scanner, or sarif: under checks: in skein.yaml';
   if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
   return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
+}
+
+function isDiagnostic(finding: string): boolean {
+  return !isLoadFailure(finding) && !isErrorOutsideTests(finding);
 }

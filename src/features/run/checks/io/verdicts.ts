@@ -17,11 +17,9 @@ export interface Verdict extends work.CheckVerdict {
   readonly isInstrumented?: boolean;
   /** What a `CoverageProbe` recorded, under the probe's key. It is not complete if fewer tests passed than without the probe. */
   readonly coverage?: { readonly key: string; readonly isComplete: boolean; readonly recorded: unknown };
-  /** The files in which the failing tests may be, relative to the repository. */
-  readonly failingFiles?: readonly string[];
   /** True if the check failed again when it was repeated. */
   readonly confirmed?: boolean;
-  /** The names of the failing tests. Set for a failed check whose output names its failing tests but not its passing ones. */
+  /** The names of the failing tests. They are read from text, and compared only if either verdict has no `tests`. */
   readonly failing?: readonly string[];
   /**
    * The tests (`check: test`), or the check itself, that were flaky in the baseline and failed in every execution on this tree.

@@ -7,8 +7,9 @@
  * such as lint errors or errors outside a test, and `sarif` is the report of a static analysis tool (a "scanner").
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
 import { describeResult, newResults } from './scanner-results.ts';
-import { pairTests } from './test-names.ts';
+import { pairVerdicts } from './test-names.ts';
 import { Violations } from './screening/violations.ts';
 
 /**
@@ -105,7 +106,7 @@ function compareTests(
 ): void {
   const { check } = before;
   const unreached = new Set(before.report?.unreached);
-  for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
+  for (const { before: was, after: is } of pairVerdicts(before, after)) {
     if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, flaky)) continue;
     // `was` is null for a new test, whose failure counts only if the check as a whole fails.
     if (was !== null) violations.add('test-failed', `${check}: ${is.name}`);
@@ -135,7 +136,10 @@ function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): str
     return newResults(before.sarif.results, after.sarif.results).map(describeResult);
   const unmatchedCounts = new Map<string, number>();
   for (const finding of before.findings) unmatchedCounts.set(finding, (unmatchedCounts.get(finding) ?? 0) + 1);
+  // Text does not show which errors outside tests a failing baseline already had.
+  const mayHaveHadErrors = before.status === 'red' && before.report === undefined && !before.findings.some(isErrorOutsideTests);
   return after.findings.filter((finding) => {
+    if (mayHaveHadErrors && isErrorOutsideTests(finding)) return false;
     const had = unmatchedCounts.get(finding) ?? 0;
     unmatchedCounts.set(finding, had - 1);
     return had <= 0;

@@ -2,7 +2,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { isUnstable, testCounts } from './landing-rule.ts';
 import { baseName } from './screening/file-roles.ts';
-import { pairTests } from './test-names.ts';
+import { pairVerdicts } from './test-names.ts';
 
 /**
  * A run of the reproduction without the change. `baseline` has the verdicts of the repository's checks without the reproduction,
@@ -43,9 +43,7 @@ export function remainingFailures(before: ReproductionRun, verdicts: readonly wo
     // If the tests no longer load, all of them fail.
     if (failing.length > 0) return failing[0]!.test === null ? own : failing;
     if (now.tests === null) return own.some(({ test }) => test !== null) || testCounts(now)?.passed === 0 ? own : [];
-    const passing = new Set(
-      pairTests(old.tests, now.tests).map((pair) => (pair.after?.state === 'pass' ? pair.before?.name : null)),
-    );
+    const passing = new Set(pairVerdicts(old, now).map((pair) => (pair.after?.state === 'pass' ? pair.before?.name : null)));
     return own.filter(({ test }) => test !== null && !passing.has(test));
   });
 }

@@ -52,9 +52,10 @@ export function stillFailing(
   const sentences = `${task.title}\n${task.text}`.split(/\n|(?<=[.;!?])\s+/).filter((sentence) => !EXCLUDES_TEST.test(sentence));
   const taskText = sentences.join('\n');
   const failingTests = (verdict: VerdictWithFailures): string[] =>
-    [...Object.keys(verdict.tests ?? {}).filter((test) => verdict.tests![test] === 'fail'), ...(verdict.failing ?? [])].filter(
-      (test) => !isUnstable(verdict.check, test, flaky),
-    );
+    (verdict.tests === null
+      ? (verdict.failing ?? [])
+      : Object.keys(verdict.tests).filter((test) => verdict.tests![test] === 'fail')
+    ).filter((test) => !isUnstable(verdict.check, test, flaky));
   const failingChecks = checks.filter(({ before }) => before.status === 'red');
   const details = failingChecks.flatMap(({ after }) => {
     const tests = failingTests(after).filter((test) => namesTest(taskText, testTitle(test)));

@@ -10,7 +10,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { clip } from '../../core/record-size.ts';
 import { testCounts, isUnstable, findRegressions } from './landing-rule.ts';
-import { pairTests } from './test-names.ts';
+import { pairTests, pairVerdicts } from './test-names.ts';
 
 /** The results of one check on up to three trees. */
 export interface CheckHistory {
@@ -74,7 +74,7 @@ export function lostTests(
   // Where a failure stopped the base too, a random order or parallel workers decide which tests are reached.
   const isCutShort = before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
   const unreached = new Set(isCutShort ? after.report?.unreached : []);
-  for (const { before: old, after: now } of pairTests(before.tests, after.tests)) {
+  for (const { before: old, after: now } of pairVerdicts(before, after)) {
     if (old === null) {
       if (now?.state === 'fail' && after.status === 'green')
         reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
@@ -110,7 +110,7 @@ export function previousFailures(
   const broken: string[] = [];
   const masked: string[] = [];
   const notRun: string[] = [];
-  for (const { before: old, after: now } of pairTests(before.tests, previous.tests)) {
+  for (const { before: old, after: now } of pairVerdicts(before, previous)) {
     if (old === null || isUnstable(check, now?.name ?? old.name, flaky)) continue;
     const passes = current.get(old.name) === 'pass';
     if (now?.state === 'fail') {
@@ -170,7 +170,7 @@ export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstab
   const flaky = new Set(unstable);
   const { check } = now;
   if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
-  const passing = pairTests(old.tests, now.tests).flatMap(({ before, after }) =>
+  const passing = pairVerdicts(old, now).flatMap(({ before, after }) =>
     after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
   );
   const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));

@@ -46,9 +46,169 @@ function listenToNodeTest(on) {
 }
 `;
 
-export const RUNNER_HOOKS: string = String.raw`${NODE_TEST}
+/** Appends this script, as a reporter, to the resolved configuration. `--reporters` would replace the project's own. */
+const JEST = String.raw`
+function hookJest() {
+  const addReporter = (result) => {
+    if (!result || !result.globalConfig) return result;
+    const reporters = [...(result.globalConfig.reporters || [['default', {}]]), [__filename, {}]];
+    return { ...result, globalConfig: Object.freeze({ ...result.globalConfig, reporters }) };
+  };
+  const load = Module._load;
+  Module._load = function (request) {
+    const loaded = load.apply(this, arguments);
+    if (request !== 'jest-config' || typeof loaded.readConfigs !== 'function') return loaded;
+    const readConfigs = (...args) => {
+      const result = loaded.readConfigs(...args);
+      return result instanceof Promise ? result.then(addReporter) : addReporter(result);
+    };
+    return Object.create(loaded, { readConfigs: { value: readConfigs, enumerable: true } });
+  };
+}
+
+module.exports = function JestReporter() {
+  this.onRunStart = guarded(() => start('jest'));
+  this.onTestResult = guarded((_, { testFilePath: file, testResults, testExecError: error, displayName }) => {
+    const heading = displayName ? (displayName.name || displayName).split(' ')[0] : path.relative(directory, file);
+    for (const test of testResults) emitTest(file, [heading, ...test.ancestorTitles, test.title], STATES[test.status] || 'skip');
+    if (error && testResults.length === 0) emit('load-error', { file });
+    else if (error) emitError(file, error.message || error.stack);
+  });
+  this.onRunComplete = guarded((_, run) => {
+    if (run.testResults.length < run.numTotalTestSuites) emit('gap', { what: 'the test files after Jest stopped early' });
+    emit('end');
+    // Jest tells no reporter of a missed threshold.
+    before(process.stderr, 'write', (_, text) => {
+      for (const line of String(text).match(/Jest: .*threshold.*/g) || []) emitError('', line);
+    });
+  });
+};
+`;
+
+/** A reporter that is called beside the configured ones, which `--reporter` would replace. */
+const VITEST = String.raw`
+async function hookVitest(root) {
+  const planned = new Set();
+  const hasFailedHook = ({ parent }) => Boolean(parent) && (parent.errors().length > 0 || hasFailedHook(parent));
+  const reportFile = (testModule, hasStopped) => {
+    const { moduleId: file, children, project, task } = testModule;
+    const heading = (project.name ? '|' + project.name + '| ' : '') + task.name;
+    for (const test of children.allTests()) {
+      const { state } = test.result();
+      const isUnreached = state === 'pending' || (planned.has(test.id) && (hasStopped || hasFailedHook(test)));
+      emitTest(file, [heading, test.fullName], STATES[state] || (isUnreached ? 'unreached' : 'skip'));
+    }
+    if (children.size === 0 && testModule.errors().length > 0) return emit('load-error', { file });
+    for (const suite of [testModule, ...children.allSuites()]) for (const error of suite.errors()) emitError(file, error);
+  };
+  const reporter = {
+    onTestRunStart: () => start('vitest'),
+    onTestModuleCollected({ children }) {
+      for (const test of children.allTests()) if (!/skip|todo/.test(test.options.mode)) planned.add(test.id);
+    },
+    onTestRunEnd(testModules, errors, reason) {
+      for (const testModule of testModules) reportFile(testModule, reason === 'interrupted');
+      // Vitest blames whichever file is running, so the file would differ between runs.
+      for (const error of errors) emitError('', error);
+      if (reason === 'interrupted') emit('gap', { what: 'the test files after Vitest stopped early' });
+      emit('end');
+    },
+  };
+  const chunks = path.join(root, 'dist/chunks');
+  const api = await importFile(chunks, readdirSync(chunks).find((name) => /^cli-api\..*js$/.test(name)));
+  const Vitest = Object.values(api).find((value) => value && value.name === 'Vitest');
+  before(Vitest.prototype, 'report', (_, name, ...args) => reporter[name] && reporter[name](...args));
+}
+`;
+
+/** Listens to the documented events of the `Runner`, because Mocha takes only one reporter. */
+const MOCHA = String.raw`
+function hookMocha(root) {
+  const { Runner, Suite } = require(root).default || require(root);
+  const reported = new Set();
+  const keyOf = (test) => test.file + ' ' + test.fullTitle();
+  let loading = null;
+  process.on('exit', () => loading && emit('load-error', { file: loading }));
+  before(Suite.prototype, 'emit', (_, event, __, file) => {
+    if (!/^(pre|post)-require$/.test(event) || !file) return;
+    start('mocha');
+    loading = event === 'pre-require' ? path.resolve(file) : null;
+  });
+  before(Runner.prototype, 'emit', (runner, event, test, error) => {
+    start('mocha');
+    const state = { pass: 'pass', fail: 'fail', pending: 'skip' }[event];
+    if (state === 'fail' && (!test.type || reported.has(test))) return emitError(test.file, error);
+    if (state) {
+      emitTest(test.file, test.titlePath(), state);
+      reported.add(test).add(keyOf(test));
+    }
+    const isParallel = runner.isParallelMode && runner.isParallelMode();
+    if (state === 'fail' && isParallel && (test.type === 'hook' || runner.suite.bail()))
+      emit('gap', { what: 'the tests after the failure in ' + test.file });
+    if (event !== 'end') return;
+    runner.suite.eachTest((test) => {
+      const isSelected = test.fullTitle().search(runner._grep) >= 0 !== Boolean(runner._invert);
+      if (isSelected && !reported.has(keyOf(test))) emitTest(test.file, test.titlePath(), test.isPending() ? 'skip' : 'unreached');
+    });
+    emit('end');
+  });
+}
+`;
+
+/** AVA has no interface for reporters, so this listens to the events that its own reporters get. */
+const AVA = String.raw`
+async function hookAva(root) {
+  const { default: RunStatus } = await importFile(root, 'lib/run-status.js');
+  const selected = new Map(), loaded = new Set();
+  let nameOf = (_, title) => title;
+  const report = ({ testFile, title }, state) => emitTest(testFile, [nameOf(testFile, title)], state);
+  before(Object.getPrototypeOf(RunStatus.prototype), 'emit', (api, event, plan) => {
+    if (event !== 'run') return;
+    start('ava');
+    if (plan.files.length < 2) return;
+    importFile(root, 'lib/reporters/prefix-title.js').then(
+      (prefix) => (nameOf = (file, title) => prefix.default(api.options.extensions, plan.filePathPrefix, file, title)),
+      () => emit('unsupported'),
+    );
+  });
+  before(RunStatus.prototype, 'emitStateChange', ({ stats }, event) => {
+    const { type, testFile: file, title, err } = event, key = file + ' ' + title;
+    if (type === 'selected-test') {
+      loaded.add(file);
+      if (event.skip || event.todo) report(event, 'skip');
+      else selected.set(key, event);
+    } else if (type === 'test-passed' || type === 'test-failed') {
+      selected.delete(key);
+      report(event, type === 'test-passed' ? 'pass' : 'fail');
+    } else if (/-(failed|error|exception|rejection)$|^(timeout|process-exit|missing-ava-import)$/.test(type)) {
+      if (file && !loaded.has(file)) emit('load-error', { file });
+      else emitError(file, (err && (err.message || (err.originalError || {}).message)) || type);
+    } else if (type === 'end') {
+      for (const test of selected.values()) report(test, 'unreached');
+      if (stats.byFile.size < stats.files) emit('gap', { what: 'the test files after AVA stopped early' });
+      emit('end');
+    }
+  });
+}
+`;
+
+export const RUNNER_HOOKS: string = String.raw`${NODE_TEST}${JEST}${VITEST}${MOCHA}${AVA}
+const STATES = { passed: 'pass', failed: 'fail' };
+const importFile = (...parts) => import(require('url').pathToFileURL(path.join(...parts)).href);
+
 guarded(() => {
   if (env.${INSIDE_RUNNER} || env.NODE_TEST_CONTEXT || !require('worker_threads').isMainThread) return;
+  if (env.PATH && !env.PATH.includes(SETTINGS.bin)) env.PATH = SETTINGS.bin + ':' + env.PATH;
+  const entry = existsSync(process.argv[1] || '') ? realpathSync(process.argv[1]) : '';
+  const [, root, program] = /^(.*\/node_modules\/([^/]+))\//.exec(entry) || [];
+  // Only text tells the results of these runners, and their tests may start another.
+  if (/^(tape?|jasmine|uvu|qunit)$/.test(program)) return leaveEnvironment();
+  if (program === 'mocha') return hookMocha(root);
+  // An invalid configuration ends a runner before its first event.
+  if (/^(jest|vitest|ava)$/.test(program)) process.on('exit', guarded((code) => code && start(program) && reportExit(program, code)));
+  const hook = { vitest: hookVitest, ava: hookAva }[program];
+  if (hook) return setImmediate(() => hook(root).catch(() => {}));
+  if (program) hookJest();
   hookNodeTest();
 })();
 `;

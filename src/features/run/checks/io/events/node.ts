@@ -4,20 +4,28 @@ import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { RUNNER_HOOKS } from './node-runners.ts';
 import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
+import { shimPrograms } from './shims.ts';
 
 export const installNodeHook: InstallHook = async (directory, events) => {
   const preload = join(directory, 'events.cjs');
   const option = `--require ${JSON.stringify(preload)}`;
   const settings = { events, option, bin: join(directory, 'bin') };
   await writeFile(preload, `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`);
-  return `export NODE_OPTIONS=${singleQuoted(option)}"\${NODE_OPTIONS:+ $NODE_OPTIONS}"; `;
+  const word = singleQuoted(option);
+  const add = `export NODE_OPTIONS=${word}"\${NODE_OPTIONS:+ $NODE_OPTIONS}"`;
+  // A script may set its own NODE_OPTIONS. Node's permission model would refuse to read the hook.
+  const script = `case $NODE_OPTIONS in *${word}*) ;; *) ${add} ;; esac
+case "$NODE_OPTIONS $* " in *' --permission '* | *' --experimental-permission '*)
+  NODE_OPTIONS=\${NODE_OPTIONS%%${word}*}\${NODE_OPTIONS#*${word}} ;;
+esac`;
+  return `${await shimPrograms(directory, ['node'], script)}${add}; `;
 };
 
 /** Plain JavaScript for any Node that a project may use. It holds on to the functions that tests may replace. */
 const REPORTING: string = String.raw`
-const { openSync, writeSync, realpathSync } = require('fs'), path = require('path'), Module = require('module');
+const { existsSync, openSync, readdirSync, realpathSync, writeSync } = require('fs'), path = require('path'), Module = require('module');
 const { stringify } = JSON, { env } = process;
-let log = null, hasFailure = false;
+let log = null, directory = '', hasFailure = false;
 
 function emit(type, fields) {
   hasFailure = hasFailure || /error/.test(type) || (type === 'test' && fields.state === 'fail');
@@ -55,11 +63,18 @@ function leaveEnvironment() {
   if (!env.NODE_OPTIONS) delete env.NODE_OPTIONS;
 }
 
+// Returns false if this process has started before.
 function start(runner) {
-  if (log !== null) return;
+  if (log !== null) return false;
+  directory = process.cwd();
   log = openSync(path.join(SETTINGS.events, Date.now() + '-' + process.pid), 'a');
-  emit('start', { runner, directory: process.cwd(), package: env.npm_package_name });
+  emit('start', { runner, directory, package: env.npm_package_name });
   leaveEnvironment();
-  process.on('exit', (code) => code && !hasFailure && emitError('', runner + ' failed without a failing test'));
+  process.on('exit', (code) => reportExit(runner, code));
+  return true;
+}
+
+function reportExit(runner, code) {
+  if (code && !hasFailure) emitError('', runner + ' failed without a failing test');
 }
 `;

@@ -1,5 +1,6 @@
 /** Builds a check's test results from its runners' events, and from the text of those runners that reported none. */
 import type { work } from '../../../../../core/contracts/index.ts';
+import { errorOutsideTests } from '../../../../../core/protocol/runs/runner-errors.ts';
 import { loadFailure, readBuildFailures, readLoadFailures } from '../parse/crashes.ts';
 import { countResults, readSections, type Section, shortenName, sum, TESTS_MAX, worstFirst } from '../parse/tests.ts';
 import { plain, relative } from '../parse/text.ts';
@@ -17,8 +18,8 @@ export function readRunnerResults(logs: readonly string[], text: string, directo
   if (all.length === 0) return null;
   const clean = (value: string): string => relative(plain(value), directories).trim();
   const sections = readSections(text, true);
-  const sourceOf = (run: Invocation): string =>
-    sections.find(({ source }) => source === run.package || run.directory.endsWith(`/${source}`))?.source ?? '';
+  const sources = new Map(all.map((run) => [run, findSource(run, sections)]));
+  const sourceOf = (run: Invocation): string => sources.get(run) ?? '';
   const unfit = new Set(all.filter((run) => hasEvent(run, 'unsupported')).map(({ runner }) => runner));
   const fitting = all.filter(({ runner }) => !unfit.has(runner));
   const wrote = (run: Invocation, section: Section): boolean =>
@@ -42,6 +43,8 @@ export function readRunnerResults(logs: readonly string[], text: string, directo
     for (const [name, state] of worstFirst(section.named)) tests.push({ file: '', name: inSource(section.source, name), state });
     gaps.push(`what the console text of ${section.runner} leaves out`);
   }
+  const printedFailures = sections.reduce((total, section) => total + (section.counts?.failed ?? 0), 0);
+  if (printedFailures > counts.failed + findings.length) gaps.push('the failing tests that only the console text shows');
   const printed = textOnly.length === 0 && unfit.size === 0 ? readBuildFailures(text) : readLoadFailures(text);
   const errors = [...findings, ...printed.filter((finding) => !findings.includes(finding))].toSorted();
   if (!hasAllNames || tests.length > TESTS_MAX) return { tests: null, counts, findings: errors };
@@ -63,6 +66,12 @@ export function readRunnerResults(logs: readonly string[], text: string, directo
 type Clean = (text: string) => string;
 
 const inSource = (source: string, name: string): string => (source === '' ? name : `${source} > ${name}`);
+
+/** Returns the prefix of the runner's lines: its package's name behind Turborepo, its directory behind pnpm, or else ''. */
+function findSource(run: Invocation, sections: readonly Section[]): string {
+  const named = sections.find(({ source }) => source === run.package);
+  return (named ?? sections.find(({ source }) => run.directory.endsWith(`/${source}`)))?.source ?? '';
+}
 
 /** Any runner may print TAP, so only the names tell whose it is. */
 function mayHavePrinted({ runner, events }: Invocation, section: Section, clean: Clean): boolean {
@@ -86,7 +95,7 @@ function listErrors({ directory, events }: Invocation, clean: Clean): string[] {
     if (event.type === 'load-error') return loadFailure(clean(relative(event.file || directory, [directory])));
     if (event.type !== 'error') return [];
     const message = clean(event.message).split('\n')[0]!.slice(0, MESSAGE_MAX);
-    return `${clean(event.file || directory)}: ${maskVaryingParts(message)}`;
+    return errorOutsideTests(clean(event.file || directory), maskVaryingParts(message));
   });
   // One more test that triggers a known error adds no error.
   return [...new Set(errors)];

@@ -6,7 +6,6 @@ import { posix } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { narrow, runnerOf, testFiles } from './affected.ts';
-import { fileInTestName } from './failing-files.ts';
 import { isWithin } from '../detection/projects.ts';
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 import { testsInState, type Verdict } from '../verdicts.ts';
@@ -101,12 +100,16 @@ export function narrowToFiles(check: Check, files: readonly string[], untilFailu
 
 /** Returns the check restricted to the tests that have this state in its verdict, or to their files. Returns null if it cannot be. */
 export function narrowToTests(check: work.CheckSpec, verdict: Verdict, state: 'fail' | 'skip'): work.CheckSpec | null {
-  const command = commandForTests(check, testsInState(verdict, state), state === 'fail' ? (verdict.failingFiles ?? []) : []);
+  const command = commandForTests(check, testsInState(verdict, state), verdict.files);
   return command === null ? null : { ...check, command };
 }
 
-/** `files` are those of the tests whose names have none. */
-function commandForTests(check: Check, tests: readonly string[], files: readonly string[]): string | null {
+/** Returns the file that a name such as `a.test.js > adds` or `test_a.py::test_adds` starts with, or null. */
+export function fileInTestName(name: string): string | null {
+  return /^(\S+?\.\w+)(?: > |::)/.exec(name)?.[1] ?? null;
+}
+
+function commandForTests(check: Check, tests: readonly string[], files: Verdict['files']): string | null {
   const { command, directory } = check;
   if (tests.length === 0 || tests.length > NAMES_MAX) return null;
   if (MAVEN.test(command))
@@ -119,7 +122,8 @@ function commandForTests(check: Check, tests: readonly string[], files: readonly
     return tests.every((test) => /^[\w:]+$/.test(test)) ? `${command} -- --exact ${tests.join(' ')}` : null;
   const parsed = parse(command);
   const named = tests.flatMap((test) => fileInTestName(test) ?? []).map((file) => posix.join(directory, file));
-  if (parsed?.runner.named === undefined) return narrowToFiles(check, [...new Set([...named, ...files])], false);
+  const paths = files === undefined ? named : tests.flatMap((test) => files[test] ?? []);
+  if (parsed?.runner.named === undefined) return narrowToFiles(check, [...new Set(paths)], false);
   return [parsed.start, ...[...parsed.options, ...parsed.runner.named(tests)].map(shellWord)].join(' ');
 }
 
