@@ -49,7 +49,7 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
         'vitest.config.mjs': "export default { test: { globals: true, projects: [{ extends: true, test: { name: 'unit' } }] } };",
       });
       await expectSameAsText(at, 'vitest run --reporter=verbose');
-      expect((await at.check('vitest run --bail=1')).report.unreached).toEqual(['|unit| test/a.test.js > s > d']);
+      expect((await at.check('vitest run --bail=1')).report.unreached).toEqual(['unit  test/a.test.js > s > d']);
       at.write({
         'vitest.config.mjs': "export default { test: { globals: true, retry: 1, reporters: ['tap'] } };",
         'test/a.test.js': `${FLAKY} it('late', () => { Promise.reject(new Error('lost')); }); describe('h', () => { beforeAll(${FAIL}); it('e', () => {}); });`,
@@ -102,7 +102,7 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
     };
     const at = hookedProject(files, {
       modules: join(VERSIONS, 'latest/node_modules'),
-      bin: join(VERSIONS, 'node/node_modules/.bin'),
+      bin: join(VERSIONS, 'node/node_modules/node/bin'),
     });
     const verdict = await at.check('node -v; tape t.js && node --test');
     expect(verdict.tail).toMatch(/^v22/);

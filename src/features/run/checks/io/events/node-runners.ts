@@ -92,7 +92,8 @@ async function hookVitest(root) {
   const hasFailedHook = ({ parent }) => Boolean(parent) && (parent.errors().length > 0 || hasFailedHook(parent));
   const reportFile = (testModule, hasStopped) => {
     const { moduleId: file, children, project, task } = testModule;
-    const heading = (project.name ? '|' + project.name + '| ' : '') + task.name;
+    const label = 'NO_COLOR' in env ? '|' + project.name + '| ' : project.name + '  ';
+    const heading = (project.name ? label : '') + task.name;
     for (const test of children.allTests()) {
       const { state } = test.result();
       const isUnreached = state === 'pending' || (planned.has(test.id) && (hasStopped || hasFailedHook(test)));
