@@ -95,6 +95,16 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
     },
   );
 
+  it('report a failing hook in a suite that already fails', async () => {
+    const at = hookedProject({ 'a.test.js': file("describe('s', () => { it('x', fail); it.after(fail); });") });
+    expect((await at.check('node --test')).findings).toEqual(['error outside a test in a.test.js: no']);
+  });
+
+  it("do not lower the project's coverage", async () => {
+    const command = 'node --test --experimental-test-coverage --test-coverage-lines=100';
+    expect((await hookedProject({ 'a.test.js': PASSES }).check(command)).status).toBe('green');
+  });
+
   it('do not fail a program under the permission model', async () => {
     expect((await hookedProject({ 'a.js': PASSES }).check('node --permission --allow-fs-read=. a.js')).status).toBe('green');
   });

@@ -28,7 +28,10 @@ function listenToNodeTest(on) {
     if (!isFile(test)) loaded.add(file);
     if (state === 'pass' || isSkipped) return;
     if (!loaded.has(file)) emit('load-error', { file });
-    if (type === 'suite' && error.failureType === 'testCodeFailure') emit('gap', { what: 'the rest of the suite ' + test.name });
+    if (type !== 'suite') return;
+    // A suite with a known failure fails anyway, which would hide this error.
+    if (error.failureType === 'hookFailed' && /after/.test(error.message)) emitError(file, error.cause);
+    if (error.failureType === 'testCodeFailure') emit('gap', { what: 'the rest of the suite ' + test.name });
   };
   on('enqueue', (test) => count(test, 1));
   on('start', (test) => (titles[test.nesting] = test.name));

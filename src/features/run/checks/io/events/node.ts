@@ -1,5 +1,5 @@
 /** The hook for JavaScript runners: a script that every Node process of a check preloads, until one of them is a runner. */
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { RUNNER_HOOKS } from './node-runners.ts';
@@ -7,7 +7,9 @@ import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
 import { shimPrograms } from './shims.ts';
 
 export const installNodeHook: InstallHook = async (directory, events) => {
-  const preload = join(directory, 'events.cjs');
+  // Coverage tools skip `node_modules`. Elsewhere, the hook would count against the project's thresholds.
+  await mkdir(join(directory, 'node_modules'));
+  const preload = join(directory, 'node_modules/events.cjs');
   const option = `--require ${JSON.stringify(preload)}`;
   const settings = { events, option, bin: join(directory, 'bin') };
   await writeFile(preload, `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`);
