@@ -216,6 +216,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       meter,
       access: options.access,
       agents: options.agents,
+      plan: () => requireView(host).run.spec,
       onUsage,
       askMemory,
     });

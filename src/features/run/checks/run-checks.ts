@@ -21,7 +21,7 @@ export interface RunChecks {
 const failure = (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]): string =>
   failureText({ violations, verdicts });
 
-export function runChecks({ places, passEnv, access, say, meter, singleCheck }: WorkTableOptions): RunChecks {
+export function runChecks({ places, passEnv, access, say, meter, plan, singleCheck }: WorkTableOptions): RunChecks {
   const checksByRepository = new Map<string, Checks>();
   /** One `Checks` instance per repository, because it serializes checks that conflict with each other. */
   const checks = (repository: string): Checks => {
@@ -42,6 +42,7 @@ export function runChecks({ places, passEnv, access, say, meter, singleCheck }: 
         isRerun,
         logDirectory,
         origin,
+        plan,
         eachAllowance: meter?.eachAllowance,
       });
       checksByRepository.set(repository, found);

@@ -136,6 +136,7 @@ async function withActivities<T>(
       places,
       access: spec.access,
       agents: spec.agents,
+      plan: () => spec,
       passEnv: spec.passEnv,
       pure,
       services: () => noServices,

@@ -23,6 +23,8 @@ export async function project(
   files: Record<string, string>,
   checks?: ChecksConfig['checks'],
   sandbox: work.RunSpec['sandbox'] = 'none',
+  /** The checks that an earlier release stored for the run. */
+  stored?: work.CheckSpec[],
 ) {
   const repository = await Repository.make(files);
   onTestFinished(() => repository.remove());
@@ -36,10 +38,16 @@ export async function project(
   const io = repository.io(repository.home, exec);
   const commitOf = (tree: string) => repository.git(['commit-tree', tree, '-m', 'change']);
   let tip = commitOf(repository.tree());
-  const specs = (
-    await detectChecks(repository.top, await readTree(io, repository.top, tip), checks === undefined ? {} : { checks })
-  ).checks;
-  const table = runChecks({ places: repository.places, passEnv: [], say: () => {} } as unknown as WorkTableOptions);
+  const specs =
+    stored ??
+    (await detectChecks(repository.top, await readTree(io, repository.top, tip), checks === undefined ? {} : { checks })).checks;
+  const plan = { base: tip, checks: specs };
+  const table = runChecks({
+    places: repository.places,
+    passEnv: [],
+    say: () => {},
+    plan: () => plan,
+  } as unknown as WorkTableOptions);
   const baseline = await table.baseline({ ...repository.baseline(repository.tree(), specs), sandbox }, io);
   let against = { blob: baseline.blob, unusable: baseline.unusable?.map(({ check }) => check) ?? ([] as readonly string[]) };
   let last: { commit: string; result: work.CheckResult } | null = null;

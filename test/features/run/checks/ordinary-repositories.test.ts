@@ -59,7 +59,7 @@ describe.skipIf(spawnSync('make', ['--version']).status !== 0)('a make target wh
   it('is reported, and leaves the verdict to the tests', async () => {
     const { baseline, change } = await project({ Makefile: `${lint}test:\n\ttest -f a\n`, a: '' });
     expect(baseline.unusable).toBeUndefined();
-    expect(baseline.notes).toContain('make lint does not judge changes in this run: no-such-linter is not installed');
+    expect(baseline.notes.join()).toMatch(/make lint does not judge changes until it passes.*no-such-linter: not found/);
     expect(outcome(await change({ b: '' }))).toEqual([]);
     expect(outcome(await change({ a: null }))[0]).toMatch(/^green-turned-red make test/);
   });
@@ -67,7 +67,7 @@ describe.skipIf(spawnSync('make', ['--version']).status !== 0)('a make target wh
   it('is reported when the Makefile names it by a path', async () => {
     const { baseline } = await project({ Makefile: 'lint:\n\t$(GOPATH)/bin/no-such-linter run\ntest:\n\ttrue\n' });
     expect(baseline.unusable).toBeUndefined();
-    expect(baseline.notes.join()).toMatch(/make lint does not judge changes in this run: \S*\/bin\/no-such-linter is not/);
+    expect(baseline.notes.join()).toMatch(/make lint does not judge changes until it passes.*\/bin\/no-such-linter: not found/);
   });
 
   it.each([

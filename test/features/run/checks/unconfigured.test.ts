@@ -41,6 +41,47 @@ describe('an optional check', () => {
   });
 });
 
+describe("CI's build", () => {
+  const workflow = { '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh build.sh }, { run: npm test }] } }' };
+  const site = { ...workflow, ...manifest({ test: 'test -f a' }), 'build.sh': 'cp page out', page: '', a: '' };
+  const unaltered = { altersChecks: false };
+
+  it('rejects a change that breaks it', async () => {
+    const { change } = await project(site);
+    expect(outcome(await change({ page: null }))).toEqual([expect.stringMatching(/^green-turned-red sh build.sh/)]);
+  });
+
+  it('provides its output to the tests that follow it', async () => {
+    const { baseline } = await project({ ...site, ...manifest({ test: 'test -f out' }) });
+    expect(baseline.verdicts.map(({ status }) => status)).toEqual(['green', 'green']);
+  });
+
+  it('blocks nothing if it fails on the base, even as the only check', async () => {
+    const { baseline, change } = await project({ ...workflow, 'build.sh': 'exit 1' });
+    expect(baseline.unusable).toBeUndefined();
+    expect(baseline.notes.join()).toContain('sh build.sh does not judge changes until it passes');
+    expect(outcome(await change({ b: '' }, unaltered))).toEqual([]);
+  });
+
+  it('does not join explicit checks', async () => {
+    const { change } = await project(site, ['test -f a']);
+    expect((await change({ page: null })).verdicts.map(({ check }) => check)).toEqual(['test -f a']);
+  });
+
+  it('does not join an open run, whose list only a change alters', async () => {
+    const check = { directory: '', kind: 'tests', timeout: 60_000, source: 'package.json scripts.test' } as const;
+    const stored = [
+      { ...check, name: 'earlier name', command: 'test -f a' },
+      { ...check, name: 'undetected now', command: 'test -d .' },
+    ];
+    const { baseline, change } = await project(site, undefined, 'none', stored);
+    expect(baseline.verdicts.map((verdict) => verdict.check)).toEqual(['earlier name', 'undetected now']);
+
+    const { verdicts } = await change({ page: null, ...manifest({ test: 'test -f a', lint: 'ls' }) });
+    expect(verdicts.map((verdict) => verdict.check).toSorted()).toEqual(['earlier name', 'npm run lint', 'undetected now']);
+  });
+});
+
 it('copies generated version files into a checkout, and no other ignored file', async () => {
   const ignored = {
     'p/_version.py': '__version__ = "1"',

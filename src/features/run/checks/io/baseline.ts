@@ -6,7 +6,6 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
-import { userPath } from '../../../../shared/workspace/environment/env.ts';
 import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
@@ -32,7 +31,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const io = seedingCaches(baseIo);
     // Detect the checks again, because the tree may be newer than the one in which they were detected, as in `skein land`.
     const specs = payload.checks.some(isDetected)
-      ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
+      ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks, io)
       : payload.checks;
     const buildResult = (
       found: readonly Verdict[],
@@ -85,7 +84,7 @@ export async function describeBaseline(
   for (const verdict of verdicts) {
     // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may be
     // reported as unusable.
-    const note = await setAsideNote(verdict, verdicts, diagnosis, userPath(checks.env));
+    const note = await setAsideNote(verdict, verdicts, diagnosis);
     const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
     if (problem !== null) unusable.push(await diagnosis.withOutput(problem, verdict, unusable.length));
     if (note !== null) setAsideNotes.push(note);

@@ -36,6 +36,8 @@ export interface CheckActivities {
   readonly services?: readonly string[];
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
+  /** Returns the run's base commit and the checks that were planned for it. */
+  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks'>) | undefined;
   /** The limits of one program that runs with a fault. */
   readonly eachAllowance?: work.Allowance | undefined;
   /** Marks the cached failures that this run produced. Default: the run's name, which must then be unique. */
@@ -197,7 +199,12 @@ export class Checks {
     const { wants = () => true, probe } = request;
     const conditions = await this.#conditionsHash(target, io);
     const detections = textCache(this.options.places.verdicts);
-    const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
+    const detectionKey = verdictKey([
+      conditions,
+      'checks of the tree',
+      JSON.stringify(request.checks),
+      this.options.plan?.().base ?? null,
+    ]);
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
@@ -218,7 +225,7 @@ export class Checks {
     // Detects the checks in the checkout that will also run them, before dependencies and setup add files to it.
     const detect = async (directory: string): Promise<void> => {
       if (plan !== null) return;
-      const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this.env);
+      const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this, io);
       await detections.put(detectionKey, JSON.stringify(checks));
       plan = await planFromCache(checks);
     };

@@ -59,14 +59,6 @@ const CAUSE_MAX = 500;
 /** Only the start of the output is searched for the cause, since a program that cannot start reports that immediately. */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
-const NOT_FOUND = ': not found; install it or the dependencies that provide it';
-
-/** Returns the name of the missing program that kept a check from running, or null for any other verdict. */
-export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
-  const name = status === 'unavailable' && cause.endsWith(NOT_FOUND) ? cause.slice(0, -NOT_FOUND.length) : '';
-  return /^\S+$/.test(name) ? name : null;
-}
-
 /**
  * Runs the check and builds its verdict from its runners' events, its output and any JUnit or SARIF report. A failed verdict also gets `clues`:
  * the output lines that may indicate a cause outside the code, such as a refused connection.
@@ -238,7 +230,7 @@ async function findStartFailure(
     );
   const makeNotFound = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
   if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text))
-    return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}${NOT_FOUND}`;
+    return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}: not found; install it or the dependencies that provide it`;
   const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
     text,
   );

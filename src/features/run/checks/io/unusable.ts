@@ -2,10 +2,9 @@
  * Distinguishes a check that fails because of the code from an "unusable" one, whose result cannot show whether a change made
  * things worse. For an unusable check it gives the cause and a remedy.
  */
-import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { isAbsolute, join } from 'node:path';
+import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -16,12 +15,11 @@ import {
 } from '../../../../shared/workspace/environment/ignored.ts';
 import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
-import { onPath } from './detection/tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';
-import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { verdictKey } from './verdict-cache.ts';
 import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
+import { isDetected } from './detection/redetect.ts';
 import { WORKFLOW } from './detection/workflows.ts';
 
 const OUTPUT_LINES = 20;
@@ -103,35 +101,17 @@ export class Diagnosis {
 }
 
 /**
- * Returns the name of a linter that is not installed, or null. All of these must hold:
- * - The check is a `make lint` or `just lint` that Skein detected, and it could not find the program.
- * - The program is missing from the user's `path` too.
- * - Another check runs the tests.
- *
- * The user did not configure such a check, so its failure does not stop the run.
- */
-export async function absentLinter(
-  verdict: VerdictWithSpec,
-  all: readonly VerdictWithSpec[],
-  path: string,
-): Promise<string | null> {
-  const program = missingProgram(verdict);
-  if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
-    return null;
-  const isInstalled = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
-  return hasUsableTests(all) && !isInstalled ? program : null;
-}
-
-/**
  * Whether an optional check is ignored ("set aside") because it failed in the baseline. That happens in two cases:
  * - The failure left no result to compare.
- * - The check is a linter from a CI workflow. Since it already fails here, its tools or settings differ from CI's, so its new
- * findings would not match CI's either.
+ * - The check is a build, or a linter from a CI workflow. Since it already fails here, its tools or settings differ from CI's, so
+ * its new findings would not match CI's either.
  */
 export function isSetAside(baseline: VerdictWithSpec): boolean {
   const { spec, status } = baseline;
-  if (spec.optional !== true || status === 'green') return false;
-  return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
+  // Runs of earlier releases did not store `make lint` as optional.
+  const isOptional = spec.optional ?? (/^(?:make|just) lint$/.test(spec.command) && isDetected(spec));
+  if (!isOptional || status === 'green') return false;
+  return passesInCi(spec) || withoutResult(baseline, spec) !== null;
 }
 
 /**
@@ -141,17 +121,18 @@ export async function setAsideNote(
   verdict: VerdictWithSpec,
   all: readonly VerdictWithSpec[],
   diagnosis: Diagnosis,
-  path: string,
 ): Promise<string | null> {
-  const linter = await absentLinter(verdict, all, path);
-  if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
-  if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || hasUsableTests(all))) return null;
+  if (
+    !isSetAside(verdict) ||
+    !(passesInCi(verdict.spec) || verdict.spec.source.endsWith(' scripts.build') || hasUsableTests(all))
+  )
+    return null;
   const problem = await diagnosis.diagnose(verdict, verdict.spec);
   const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
   return `${verdict.check} does not judge changes until it passes. ${why}`;
 }
 
-const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
+const passesInCi = ({ source, kind }: work.CheckSpec): boolean => kind === 'build' || (WORKFLOW.test(source) && kind !== 'tests');
 
 /** Whether at least one test check has results that can be compared. */
 function hasUsableTests(all: readonly VerdictWithSpec[]): boolean {

@@ -4,8 +4,8 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { splitUnquoted, splitWords } from '../../../../shared/agents/split-words.ts';
-import { programArgs } from '../../checks/io/detection/script.ts';
+import { splitUnquoted } from '../../../../shared/agents/split-words.ts';
+import { expandScript, programArgs } from '../../checks/io/detection/script.ts';
 
 export interface CheckLine {
   readonly name: string;
@@ -100,28 +100,18 @@ export function unitTestLines(workspace: string, directory: string, checks: read
  * no tests.
  */
 function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
-  return splitUnquoted(line, /&&|;/g)
-    .map((part) => part.trim())
-    .filter((part) => part !== '')
-    .flatMap((part) => {
-      const scriptCall =
-        /^(?:npm|pnpm|yarn|bun)\s+(?:run(?:-script)?\s+)?(?:-s\s+|--silent\s+)?([\w:.-]+)(?:\s+--)?(?:\s+(.*))?$/.exec(part);
-      const multiScriptCall = /^(?:run-s|run-p|npm-run-all)\s+(.*)$/.exec(part);
-      const names =
-        scriptCall === null ? (splitWords(multiScriptCall?.[1] ?? '') ?? []) : [scriptCall[1] === 't' ? 'test' : scriptCall[1]!];
-      const known = names.flatMap((name) =>
-        Object.keys(scripts).filter(
-          (script) => script === name || (name.endsWith('*') && script.startsWith(name.replace(/\*+$/, ''))),
-        ),
-      );
-      if (known.length > 0 && depth < EXPANSION_DEPTH)
-        return known
-          .filter((name) => !/lint|typescript|types?$|format|coverage:|build/.test(name))
-          .flatMap((name) => expandScripts(scripts[name]!, scripts, depth + 1));
-      const bare = withoutCoverage(part);
-      const words = programArgs(bare);
-      return words.length === 0 || NON_TEST_PROGRAMS.test(words[0]!) ? [] : [bare];
+  return splitUnquoted(line, /&&|;/g).flatMap((text) => {
+    // The arguments of a called script are dropped, so that it can be expanded.
+    const call = /^\s*(?:npm|pnpm|yarn|bun) +(?:run +)?([\w:.-]+)/.exec(text);
+    const part = call !== null && Object.hasOwn(scripts, call[1]!) ? call[0].trim() : text.trim();
+    return expandScript('.', { ...scripts, '.': part }, '').parts.flatMap(({ command, script }) => {
+      if (/^(?:pre|post)|lint|typescript|types?$|format|coverage:|build/.test(script)) return [];
+      if (command !== part && depth < EXPANSION_DEPTH) return expandScripts(command, scripts, depth + 1);
+      const bare = withoutCoverage(command);
+      const [program] = programArgs(bare);
+      return program === undefined || NON_TEST_PROGRAMS.test(program) ? [] : [bare];
     });
+  });
 }
 
 /** Removes coverage tools and flags, which slow the tests down and complain about instrumented code. */

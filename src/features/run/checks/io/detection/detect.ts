@@ -12,7 +12,7 @@ import type { Env } from '../../../../../shared/workspace/environment/query-tool
 import { type BuildProject, cmakeProjects, gradleProjects } from './build-projects.ts';
 import { packagesToBuild } from './built-packages.ts';
 import { djangoProjects } from './django-projects.ts';
-import { addFurtherChecks, mayUseNetwork, SkippedChecks, withoutLauncher } from './further-checks.ts';
+import { addFurtherChecks, SkippedChecks, withoutLauncher } from './further-checks.ts';
 import {
   dependenciesCommand,
   installCommand,
@@ -94,7 +94,7 @@ export async function detectChecks(
   const pytestRoots: string[] = [];
   const skippedChecks = new SkippedChecks();
   // Adds a check under a unique name, unless it is a duplicate or exceeds a limit.
-  const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
+  const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }, position = checks.length): void => {
     if (check.command.length > COMMAND_MAX) {
       unavailable.push({
         check: check.name,
@@ -111,8 +111,10 @@ export async function detectChecks(
     }
     let name = check.name.length > NAME_MAX - 6 ? `${check.name.slice(0, NAME_MAX - 7)}…` : check.name;
     for (let n = 2; checks.some((other) => other.name === name); n += 1) name = `${check.name.slice(0, NAME_MAX - 6)} (${n})`;
-    checks.push({ ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
+    checks.splice(position, 0, { ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
   };
+  const addTests = (directory: string, label: string, command: string, manifest: string): void =>
+    add({ name: checkLabel(directory, label), command, directory, kind: 'tests', source: pathInDirectory(directory, manifest) });
   // Whether the tool is on PATH. If it is not, records the check as unavailable, and its `tests` as not run.
   const requireTool = async (
     tool: string,
@@ -186,23 +188,11 @@ export async function detectChecks(
           );
     const steps = await workflowSteps(tree, notes);
     const django = await djangoProjects(tree, files, steps);
-    for (const { directory, command } of django)
-      if (
-        await requireTool(
-          'python',
-          'manage.py test',
-          { directory, need: 'required' },
-          'create the virtual environment as .venv',
-          await searchPathFor(directory),
-        )
-      )
-        add({
-          name: checkLabel(directory, 'manage.py test'),
-          command,
-          directory,
-          kind: 'tests',
-          source: pathInDirectory(directory, 'manage.py'),
-        });
+    for (const { directory, command } of django) {
+      const todo = 'create the virtual environment as .venv';
+      if (await requireTool('python', 'manage.py test', { directory, need: 'required' }, todo, await searchPathFor(directory)))
+        addTests(directory, 'manage.py test', command, 'manage.py');
+    }
     const otherFiles = tree.treeFiles.filter((file) => !django.some(({ directory }) => isWithin(file, directory)));
     for (const root of pythonProjects(files)) {
       const before = checks.length;
@@ -212,25 +202,13 @@ export async function detectChecks(
     }
     for (const directory of goModules(files))
       if (await requireTool('go', 'go test ./...', testsIn(directory, /_test\.go$/)))
-        add({
-          name: checkLabel(directory, 'go test ./...'),
-          command: 'go test -v ./...',
-          directory,
-          kind: 'tests',
-          source: pathInDirectory(directory, 'go.mod'),
-        });
+        addTests(directory, 'go test ./...', 'go test -v ./...', 'go.mod');
     for (const directory of projectRoots(files, ['Cargo.toml']))
       if (
         (await onPath('cargo', path)) ||
         (await requireTool('cargo', 'cargo test', { directory, need: await rustNeed(tree, directory) }))
       )
-        add({
-          name: checkLabel(directory, 'cargo test'),
-          command: 'cargo test --workspace --no-fail-fast',
-          directory,
-          kind: 'tests',
-          source: pathInDirectory(directory, 'Cargo.toml'),
-        });
+        addTests(directory, 'cargo test', 'cargo test --workspace --no-fail-fast', 'Cargo.toml');
     await addJavaChecks();
     for (const project of await cmakeProjects(tree, files)) await addBuildCheck(project);
     await addMakeAndJustChecks();
@@ -254,7 +232,7 @@ export async function detectChecks(
   // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
-  if (checks.length === 0 && unavailable.every(({ check }) => check === packageManager?.name)) notes.push(NO_CHECKS);
+  if (checks.length === 0) notes.push(NO_CHECKS);
   const stops = config.checks === undefined ? await untestedSystems(tree, checks, untested, skippedChecks.tests) : [];
   return { checks, packageManager, setup: config.setup ?? null, unavailable, untested: stops, notes };
 
@@ -288,39 +266,23 @@ export async function detectChecks(
       const isWrapped = files.has(pathInDirectory(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
       const name = checkLabel(directory, 'mvn test');
       if (isWrapped || (await requireTool('mvn', name, testsIn(directory, /(?:^|\/)src\/test\//))))
-        add({
-          name,
-          command: `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`,
-          directory,
-          kind: 'tests',
-          source: pathInDirectory(directory, 'pom.xml'),
-        });
+        addTests(directory, 'mvn test', `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`, 'pom.xml');
     }
     for (const project of await gradleProjects(tree, files, path, env))
       if (!maven.includes(project.directory)) await addBuildCheck(project);
   }
 
   async function addPytestCheck({ directory, command, isConfigured }: PytestRun): Promise<void> {
+    const name = checkLabel(directory, 'pytest');
     if (!(await onPath('pytest', await searchPathFor(directory)))) {
       // Test files that belong to no Python project are often the helper scripts of a project in another language.
       const isProject = isConfigured || hasPythonManifest(files, directory);
       const manager = projectManager(top, directory, env);
       const todo = manager === undefined ? undefined : `${directory === '' ? '' : `cd ${directory} && `}${manager.install}`;
-      await requireTool(
-        'pytest',
-        checkLabel(directory, 'pytest'),
-        { directory, need: isProject ? 'wrappable' : 'fallback' },
-        todo,
-      );
+      await requireTool('pytest', name, { directory, need: isProject ? 'wrappable' : 'fallback' }, todo);
       return;
     }
-    add({
-      name: checkLabel(directory, 'pytest'),
-      command,
-      directory,
-      kind: 'tests',
-      source: isConfigured ? 'pytest settings' : 'test_*.py',
-    });
+    add({ name, command, directory, kind: 'tests', source: isConfigured ? 'pytest settings' : 'test_*.py' });
   }
 
   /**
@@ -345,20 +307,12 @@ export async function detectChecks(
       );
       for (const target of targets) {
         const kind = target === 'lint' ? 'findings' : 'tests';
-        // A lint target that first installs its tools works without the network only if they are up to date.
-        const isOptional = kind === 'findings' && tool === 'make' && mayUseNetwork(text, target);
+        const name = `${tool} ${target}`;
         const sameKindChecks = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
         if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes('')))
-          skippedChecks.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
-        else if (await requireTool(tool, `${tool} ${target}`, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined))
-          add({
-            name: `${tool} ${target}`,
-            command: `${tool} ${target}`,
-            directory: '',
-            kind,
-            source: file,
-            ...(isOptional ? { optional: true } : {}),
-          });
+          skippedChecks.add(name, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
+        else if (await requireTool(tool, name, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined))
+          add({ name, command: name, directory: '', kind, source: file, ...(kind === 'findings' && { optional: true }) });
       }
     }
   }

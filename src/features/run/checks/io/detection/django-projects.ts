@@ -1,7 +1,7 @@
 /** Finds the Django projects whose tests run with `manage.py test` rather than with pytest. */
 import { posix } from 'node:path';
 import { isWithin, pathInDirectory, projectRoots } from './projects.ts';
-import { splitChain } from './script.ts';
+import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import type { Tree } from './tree.ts';
 import type { Step } from './workflows.ts';
 
@@ -25,8 +25,10 @@ export async function djangoProjects(tree: Tree, files: ReadonlySet<string>, ste
     const inCi = steps.find((step) => step.directory === directory && /\bmanage\.py test\b/.test(step.command));
     const given = /\bmanage\.py test\b(.*)/.exec(inCi?.command ?? '')?.[1] ?? '';
     const isPlain = !/[$`]/.test(given) && splitChain(`test${given}`)?.length === 1;
+    // Django's settings usually require variables. Those of a job with services or secrets would not fit this machine.
+    const variables = inCi?.obstacle === '' ? inCi.variables : '';
     // At verbosity 2, Django names each test.
-    found.push({ directory, command: `python manage.py test${isPlain ? given : ''} --noinput -v 2` });
+    found.push({ directory, command: `${variables}python manage.py test${isPlain ? given : ''} --noinput -v 2` });
   }
   return found;
 }

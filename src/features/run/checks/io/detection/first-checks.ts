@@ -19,7 +19,7 @@ export async function firstChecks(checks: Checks, payload: work.CheckPayload, io
   const detected = async (tree: string): Promise<work.CheckSpec[]> => {
     const read = await readTree(io, repository, tree);
     const hasTests = read.treeFiles.some((path) => /(?:test|spec)[^]*\.(?!md$)\w+$|\.rs$/i.test(path));
-    return hasTests ? redetectChecks([], read, repository, checks.env) : [];
+    return hasTests ? redetectChecks([], read, repository, checks, io) : [];
   };
   const found = await detected(payload.tree);
   return found.length > 0 && (await detected(single.parent)).length === 0 ? found : [];

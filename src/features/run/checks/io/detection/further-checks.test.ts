@@ -8,7 +8,23 @@ import { isDetected } from './redetect.ts';
 const top = mkdtempSync(join(tmpdir(), 'skein-further-'));
 const tools = join(top, 'tools');
 mkdirSync(tools);
-for (const name of ['npm', 'pnpm', 'pytest', 'ruff', 'mypy', 'go', 'cargo', 'cargo-clippy', 'make', 'mvn', 'tox'])
+for (const name of [
+  'npm',
+  'pnpm',
+  'pytest',
+  'ruff',
+  'mypy',
+  'go',
+  'cargo',
+  'cargo-clippy',
+  'make',
+  'mvn',
+  'tox',
+  'turbo',
+  'nx',
+  'gradle',
+  'cmake',
+])
   writeFileSync(join(tools, name), '', { mode: 0o755 });
 afterAll(() => rmSync(top, { recursive: true }));
 
@@ -33,9 +49,8 @@ const ci = (steps: (string | object)[], job = {}, on: unknown = ['push']) => ({
 });
 const python = { 'test_a.py': '' };
 
-it('makes a lint target optional if it installs its tools', async () => {
-  expect((await detect({ ...python, Makefile: 'lint:\n\tuv sync\n\truff check .\n' })).run).toEqual(['pytest', 'make lint?']);
-  expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual(['pytest', 'make lint']);
+it('makes a lint target optional', async () => {
+  expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual(['pytest', 'make lint?']);
 });
 
 it('leaves the members of a workspace to a root script that filters them', async () => {
@@ -56,6 +71,18 @@ describe('a Django project', () => {
     expect((await detect(django)).run).toEqual(['site python manage.py test --noinput -v 2']);
     const inCi = ci([{ run: 'coverage run manage.py test --settings=ci', 'working-directory': 'site' }]);
     expect((await detect({ ...django, ...inCi })).run).toEqual(['site python manage.py test --settings=ci --noinput -v 2']);
+  });
+
+  it("takes CI's constant variables as defaults", async () => {
+    const env = { SECRET_KEY: 'a b', REF: '${{ github.ref }}' };
+    const { run } = await detect({ ...django, ...ci(['cd site && python manage.py test'], { env }) });
+    expect(run).toEqual(["site SECRET_KEY=${SECRET_KEY-'a b'} python manage.py test --noinput -v 2"]);
+  });
+
+  it("runs CI's checks of its settings and migrations", async () => {
+    const steps = ['check', 'makemigrations --check', 'makemigrations', 'migrate'].map((verb) => `python manage.py ${verb}`);
+    const { run } = await detect({ ...django, ...ci([['cd site', ...steps].join('\n')]) });
+    expect(run.slice(1)).toEqual(['site python manage.py check?', 'site python manage.py makemigrations --check?']);
   });
 
   it.each([{ 'requirements.txt': 'pytest-django' }, { 'site/conftest.py': '' }, { 'pytest.ini': '' }])(
@@ -197,14 +224,73 @@ describe('scripts under other names', () => {
   });
 });
 
+describe("CI's build", () => {
+  const app = scripts({
+    build: 'rimraf dist && rollup -c',
+    'build:web': 'vite build',
+    ci: 'npm run build && npm test',
+    test: 'mocha',
+  });
+
+  it.each<[string, object, string?]>([
+    ['npm run build --if-present', app],
+    ['npm run build:web', app],
+    ['NODE_ENV="a b" npm run build -- --quiet', app],
+    ['pnpm -r build', app],
+    ['npx turbo run lint build test --filter=web', app, 'turbo run build --filter=web'],
+    ['npx nx affected -t lint,build,test', app, 'nx run-many --target=build'],
+    ['go build -v ./...', { 'go.mod': '' }],
+    ['cargo build --release', { 'Cargo.toml': '' }],
+    ['mvn -B package', { 'pom.xml': '' }, 'mvn -B package --offline -DskipTests'],
+    ['gradle build', { 'build.gradle': '' }, 'gradle --offline --no-daemon --no-build-cache --console=plain assemble'],
+    ['cmake --build out', {}, 'cmake -S . -B .skein-build && cmake --build .skein-build --parallel 4'],
+    ['python -m build --no-isolation', python],
+    ['make -j4', { Makefile: 'CC := cc\napp:\n\tcc a.c\nship:\n\tscp app x:\n' }],
+    ['./build.sh', { 'build.sh': 'cc a.c' }],
+  ])('is an optional check: %s', async (step, files, command = step) => {
+    const { checks } = await detect({ ...files, ...ci([step]) });
+    expect(checks.filter(({ kind }) => kind === 'build')).toMatchObject([{ command, optional: true }]);
+  });
+
+  it.each([
+    [['npm run build', 'npm test'], app, ['npm run build?', 'mocha']],
+    [['npm run ci'], app, ['npm run build?', 'mocha']],
+    [['npm test', 'npm run build'], app, ['mocha', 'npm run build?']],
+    [['npm run build', 'npm test'], scripts({ build: 'next build', test: 'mocha' }), ['mocha', 'npm run build?']],
+    [['npm run build'], scripts({ build: 'tsc && vite build' }), ['tsc?', 'vite build?']],
+    [['npm run build', 'npm run build --if-present', 'npm test'], app, ['npm run build?', 'mocha']],
+    [['npm test'], app, ['mocha']],
+  ])('takes its place after the steps %j', async (steps, files, expected) => {
+    expect((await detect({ ...files, ...ci(steps) })).run).toEqual(expected);
+  });
+
+  it.each([
+    ['npm run build', scripts({ build: 'rollup && npm run deploy', deploy: 'x' })],
+    ['npm run build', scripts({ build: 'rollup && npm run release', release: 'x' })],
+    ['npm run build -- --quiet', scripts({ build: 'docker build .' })],
+    ['make', { Makefile: 'all: tools\ntools:\n\tcurl x\n' }],
+    ['python -m build', {}],
+  ])('is not run if it may use the network: %s %j', async (step, files) => {
+    expect(await detect({ ...files, ...ci([step]) })).toMatchObject({
+      run: [],
+      listed: [`not run (needs the network): ${step}`],
+    });
+  });
+});
+
+it('says that there is no check, also before the dependencies are installed', async () => {
+  const { notes } = await detect({ 'package.json': { dependencies: { next: '*' } } });
+  expect(notes).toEqual([expect.stringMatching(/^no checks found/)]);
+});
+
 describe('CI workflows', () => {
   it('add the scripts that check, and none that installs or delivers', async () => {
     const { run, listed } = await detect({
       ...scripts({ test: 'mocha', deps: 'knip', 'lint:md': 'x', build: 'rollup', ship: 'x', 'check:all': 'npm publish' }),
       ...ci(['npm ci', 'npm test', 'npm run deps\nnpm run lint:md # docs', 'npm run build && npm run ship', 'npm run check:all']),
     });
-    expect(run).toEqual(['mocha', 'knip?', 'x?']);
-    expect(listed).toEqual(['not run (only builds): npm run build', 'not run (needs the network): npm run check:all']);
+    expect(run).toEqual(['mocha', 'knip?', 'x?', 'npm run build?']);
+    expect(listed).toEqual(['not run (needs the network): npm run check:all']);
   });
 
   it('add linters without the wrappers that install', async () => {

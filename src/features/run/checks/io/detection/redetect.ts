@@ -6,6 +6,9 @@ import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { userPath } from '../../../../../shared/workspace/environment/env.ts';
+import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
+import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
+import type { Checks } from '../checker.ts';
 import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';
@@ -21,20 +24,33 @@ export function isDetected({ source }: work.CheckSpec): boolean {
   return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || WORKFLOW.test(source);
 }
 
-/** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
+/**
+ * Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. Only a change to the repository
+ * alters a run's list. Where detection now differs for the base too, as after an upgrade or the removal of a tool, the plan holds.
+ */
 export async function redetectChecks(
   checks: readonly work.CheckSpec[],
   tree: Tree,
   repository: string,
-  env: Readonly<Record<string, string | undefined>>,
+  { env, options }: Checks,
+  io: GitIo,
 ): Promise<work.CheckSpec[]> {
-  const found = await detectChecks(repository, tree, {}, userPath(env), env);
-  // Keep a check whose tool was uninstalled since the run began, although it is no longer detected.
-  const uninstalled = ({ name }: work.CheckSpec): boolean =>
-    found.unavailable.some(({ check, cause }) => name.endsWith(check) && cause.endsWith(' is not on PATH'));
-  const kept = checks.filter((check) => !isDetected(check) || uninstalled(check));
-  return [...found.checks.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
+  let found = (await detectChecks(repository, tree, {}, userPath(env), env)).checks;
+  const plan = options.plan?.();
+  const planned = plan?.checks.filter(isDetected) ?? [];
+  if (plan !== undefined && found.map(identity).join() !== planned.map(identity).join()) {
+    const atBase = (await detectChecks(repository, await readTree(io, repository, plan.base), {}, userPath(env), env)).checks;
+    const unchanged = new Set(atBase.map(identity));
+    const asPlanned = successors(atBase, planned);
+    found = found.flatMap((check) => (unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check));
+    for (const [at, check] of planned.entries())
+      if (![...asPlanned.values(), ...found].some(({ name }) => name === check.name)) found = found.toSpliced(at, 0, check);
+  }
+  const kept = checks.filter((check) => !isDetected(check));
+  return [...found.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
 }
+
+const identity = ({ name, command, directory }: work.CheckSpec): string => `${name}\0${command}\0${directory}`;
 
 /** Exposes a fresh checkout as a `Tree`. Does not follow links. */
 export async function treeOnDisk(directory: string): Promise<Tree> {

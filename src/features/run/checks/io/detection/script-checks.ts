@@ -3,17 +3,10 @@
  * commands, called parts, and each part becomes a check of its own.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
+import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import type { Package, PackageManager } from './packages.ts';
 import { pathInDirectory, checkLabel, PACKAGES_MAX } from './projects.ts';
-import {
-  type Part,
-  toOneShotCommand,
-  expandScript,
-  classifyCommand,
-  programArgs,
-  splitChain,
-  NON_CHECK_SCRIPT,
-} from './script.ts';
+import { type Part, toOneShotCommand, expandScript, classifyCommand, programArgs, NON_CHECK_SCRIPT } from './script.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 

@@ -1,5 +1,6 @@
 /** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
+import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { splitChain, splitUnquoted } from '../../../../../shared/agents/split-words.ts';
 import type { Tree } from './tree.ts';
@@ -11,6 +12,10 @@ export interface Step {
   readonly directory: string;
   /** Why the step cannot run outside CI, regardless of its command. '' if no reason is known. */
   readonly obstacle: string;
+  /** Shell assignments that make CI's constant variables the defaults, each followed by a space. */
+  readonly variables: string;
+  /** True if a later step of its job mentions tests. */
+  readonly isBeforeTests?: boolean;
 }
 
 export const WORKFLOW: RegExp = /^(?:\.(?:github|gitea|forgejo)\/workflows\/[^/]+|\.gitlab-ci)\.ya?ml/;
@@ -58,7 +63,7 @@ function actionSteps(file: string, workflow: Table): Step[] {
   return Object.entries(table(workflow.jobs)).flatMap(([id, value]) => {
     const job = table(value);
     if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
-    return (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
+    const steps = (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
       const script = typeof step.run === 'string' ? step.run : ACTIONS[toStrings(step.uses)[0]?.split('@')[0] ?? ''];
       if (typeof script !== 'string') return [];
       const run = { ...table(table(workflow.defaults).run), ...table(table(job.defaults).run), ...step };
@@ -74,9 +79,10 @@ function actionSteps(file: string, workflow: Table): Step[] {
       });
       const directory = (toStrings(run['working-directory'])[0] ?? '').replace(/^\$\{\{\s*github\.workspace\s*\}\}/, '.');
       return expandMatrix(script, table(table(job.strategy).matrix)).flatMap((text) =>
-        splitSteps(text, { file, directory, obstacle }),
+        splitSteps(text, { file, directory, obstacle, variables: assignments(workflow.env, job.env, step.env) }),
       );
     });
+    return markOrder(steps);
   });
 }
 
@@ -94,8 +100,23 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
     // `script` continues in the shell of `before_script`, and so in its directory.
     const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
     const moves = before.flatMap((text) => splitUnquoted(text, /\n|&&/g)).filter((command) => /^\s*cd\s/.test(command));
-    return splitSteps([...moves, ...toStrings(job.script)].join('\n'), { file, directory: '', obstacle });
+    const start = { file, directory: '', obstacle, variables: assignments(workflow.variables, job.variables) };
+    return markOrder(splitSteps([...moves, ...toStrings(job.script)].join('\n'), start));
   });
+}
+
+export function markOrder(job: readonly Step[]): Step[] {
+  const lastTests = job.findLastIndex(({ command }) =>
+    /\b(?:py|vi)?test|\b(?:jest|mocha|ava|unittest|make check)\b/.test(command),
+  );
+  return job.map((step, at) => ({ ...step, isBeforeTests: step.isBeforeTests === true || at < lastTests }));
+}
+
+function assignments(...scopes: unknown[]): string {
+  return [...new Map(scopes.flatMap((scope) => Object.entries(table(scope))))]
+    .filter(([name, value]) => /^[A-Z_]\w*$/i.test(name) && typeof value !== 'object' && !/[${}\n]/.test(String(value)))
+    .map(([name, value]) => `${name}=\${${name}-${shellWord(String(value))}} `)
+    .join('');
 }
 
 /**
@@ -128,7 +149,7 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
       if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";
-      if (cdTarget === undefined) steps.push({ file: start.file, command, directory: normalized, obstacle });
+      if (cdTarget === undefined) steps.push({ ...start, command, directory: normalized, obstacle });
     }
   }
   return steps;
