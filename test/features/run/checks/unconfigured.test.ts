@@ -57,7 +57,7 @@ describe("CI's build", () => {
   });
 
   it('blocks nothing if it fails on the base, even as the only check', async () => {
-    const { baseline, change } = await project({ ...workflow, 'build.sh': 'exit 1' });
+    const { baseline, change } = await project({ '.gitlab-ci.yml': 'a: { script: sh build.sh }', 'build.sh': 'exit 1' });
     expect(baseline.unusable).toBeUndefined();
     expect(baseline.notes.join()).toContain('sh build.sh does not judge changes until it passes');
     expect(outcome(await change({ b: '' }, unaltered))).toEqual([]);

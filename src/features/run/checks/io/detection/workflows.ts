@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { splitChain, splitUnquoted } from '../../../../../shared/agents/split-words.ts';
+import { programArgs } from './script.ts';
 import type { Tree } from './tree.ts';
 
 export interface Step {
@@ -25,7 +26,7 @@ const VARIANTS_MAX = 32;
 const DEPLOYMENT_NAME = /deploy|publish|release/i;
 const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
 /** Lines that change the shell's state, so that later lines cannot run on their own. */
-const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|^\w+=\S*$|^\w+=["'$]|<<|[{(]$/;
+const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|<<|[{(]$/;
 /** Actions that only run a linter, mapped to the equivalent command. */
 const ACTIONS: Readonly<Record<string, string>> = {
   'golangci/golangci-lint-action': 'golangci-lint run',
@@ -148,7 +149,9 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
       const cdTarget = /^cd\s+(["']?)(\S+)\1$/.exec(command)?.[2];
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
-      if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";
+      const setsVariable = /^\w+=/.test(command) && (splitChain(command) === null || programArgs(command).length === 0);
+      if (setsVariable || SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized))
+        obstacle ||= "depends on CI's shell or variables";
       if (cdTarget === undefined) steps.push({ ...start, command, directory: normalized, obstacle });
     }
   }
