@@ -142,7 +142,7 @@ describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
   it.skipIf(!has(manager))(`lets an agent add a package with ${manager} in its workspace`, async () => {
     const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
     await user.sh(`${manager} install`);
-    const workspace = await user.checkout({}, { isWorkspace: true });
+    const workspace = await user.checkout({});
     await workspace.run(`${manager} add b@1.0.0`);
     expect(await workspace.run(`${loads('a')} && ${loads('b')}`)).toBe('a@1.0.0\nb@1.0.0');
     expect(await workspace.run('cat *lock*')).not.toContain('a repo');
@@ -154,7 +154,7 @@ describe('npm', () => {
   it('gives an agent real packages where npm would write a new lock file', async () => {
     const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
     await user.sh('npm install --no-package-lock');
-    const workspace = await user.checkout({}, { isWorkspace: true });
+    const workspace = await user.checkout({});
     await workspace.run('npm install b@1.0.0');
     expect(Object.keys(JSON.parse(await workspace.run('cat package-lock.json')).packages)).toEqual([
       '',

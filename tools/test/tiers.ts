@@ -42,7 +42,7 @@ export const SLOW: readonly string[] = [
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,cost-pool,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,merges,pull-request-rewrites,pull-requests,remembered-limits,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
-  'test/features/run/checks/{activities,changes,cli-projects,dependencies,known-failures,private-copies,strength}.test.ts',
+  'test/features/run/checks/{activities,changes,cli-projects,dependencies,known-failures,postinstall,private-copies,strength}.test.ts',
   'test/features/run/evidence/{candidates,reproduction,requirements,revisions}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',

@@ -65,9 +65,11 @@ export interface Sandbox {
  */
 export interface CacheLayer {
   readonly path: string;
+  /** Set for dependencies: the directory that is shown at `path`. Such an overlay never falls back to a read-only mount. */
+  readonly source?: string;
   /** A directory of files that earlier programs added to the cache. They take precedence over those of `path`. */
   readonly seed?: string;
-  /** An empty directory for this program only, outside `writable`. The program's writes end up in its subdirectory `upper`. */
+  /** A directory for one program at a time, outside `writable`. The program's writes end up in its subdirectory `upper`. */
   readonly scratch: string;
 }
 

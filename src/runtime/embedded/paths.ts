@@ -1,5 +1,5 @@
 /** Small file system helpers for code that handles directories which a sandboxed program may have changed. */
-import { chmodSync, lstatSync, readdirSync, realpathSync, rmSync, type Stats } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, readdirSync, realpathSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 
 /** True when `path` is `directory` or lies below it. Both must be absolute and normalised. */
@@ -33,6 +33,17 @@ export function namesIn(directory: string): string[] {
     return readdirSync(directory);
   } catch {
     return [];
+  }
+}
+
+/** Renames a directory. Returns false if that fails, as when it is gone or a program has removed its permissions. */
+export function move(from: string, to: string): boolean {
+  try {
+    mkdirSync(join(to, '..'), { recursive: true });
+    renameSync(from, to);
+    return true;
+  } catch {
+    return false;
   }
 }
 

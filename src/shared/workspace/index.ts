@@ -17,8 +17,9 @@ export { parseRequirements } from './environment/install/python-requirements.ts'
 export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
 export { writeSitecustomize } from './environment/sitecustomize.ts';
 export { dependencyStamp, languageEnv } from './environment/languages.ts';
-export { externalLinkTargets, linkNodeModules } from './environment/link-node-modules.ts';
-export { currentCopies, freshCopies, needsCopies } from './environment/private-copies.ts';
+export { checkoutLayer, externalLinkTargets, moduleLayers } from './environment/dependency-layers.ts';
+export { copyUserModules } from './environment/install/node.ts';
+export { currentCopies, needsCopies } from './environment/private-copies.ts';
 export {
   createsEnvironment,
   forgetPythonEnvironments,
@@ -29,7 +30,7 @@ export {
   type PythonManager,
 } from './environment/python-environment.ts';
 export { type Env, queryTool } from './environment/query-tool.ts';
-export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';
+export { provideDependencies, type DependencyProblem, type TreeDependencies } from './environment/tree-dependencies.ts';
 export { excludeRules, splitNul } from './repository/base.ts';
 export {
   bundleRefs,
@@ -115,7 +116,7 @@ export {
 export { takeActivity, collectTree, diffTrees, matchesAny, changedFolders } from './repository/take.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
 export { listTreeFiles, editTree, type TreeEntry } from './repository/trees.ts';
-export { discardActivity, workspaceActivity, baseIndexPath, readAttemptFence } from './repository/workspace.ts';
+export { discardActivity, workspaceActivity, baseIndexPath, earlierIndexPath, readAttemptFence } from './repository/workspace.ts';
 export {
   OWN_CODE_PATHS,
   VERSION,

@@ -7,7 +7,7 @@ import { credentialPaths } from './environment/credentials.ts';
 import { type WorkingTreeSurvey, surveyWorkingTree } from './environment/survey.ts';
 import type { Sandbox } from '../../runtime/embedded/exec.ts';
 import type { Exec } from '../../runtime/embedded/index.ts';
-import { externalLinkTargets } from './environment/link-node-modules.ts';
+import { externalLinkTargets } from './environment/dependency-layers.ts';
 import { realPath, within } from '../../runtime/embedded/paths.ts';
 
 /**
@@ -60,7 +60,7 @@ export function cachedSurveyor(): (repository: string) => Promise<RepositorySurv
   const known = new Map<string, Promise<RepositorySurvey>>();
   const scan = async (repository: string): Promise<RepositorySurvey> => ({
     ...(await surveyWorkingTree(repository)),
-    outside: await externalLinkTargets(repository),
+    outside: externalLinkTargets(repository),
   });
   return (repository) => known.get(repository) ?? known.set(repository, scan(repository)).get(repository)!;
 }

@@ -188,7 +188,7 @@ export const SkeinFile = Type.Object(
       Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
     ),
     setup: option(
-      'Shell command that prepares a fresh clone, when linking the installed dependencies is not enough. Default: none.',
+      'Shell command that prepares a fresh clone, when the installed dependencies are not enough. Default: none.',
       Line,
     ),
     directory: option(

@@ -38,7 +38,7 @@ export async function provideCheckout(
   try {
     const request = { clone, repository, prepared: places.prepared, sandbox, passEnv, online, setup: null };
     const { env, problem, notes } = await withSandbox(site, view, (exec) =>
-      provideDependencies({ ...request, exec, isWorkspace: true, isUnconfined: true }),
+      provideDependencies({ ...request, exec, isUnconfined: true }),
     );
     await copyGrantedFiles(repository, clone, access);
 

@@ -2,12 +2,10 @@
  * Implements `skein land`: it runs the checks on a run's commits as applied to the user's checked-out branch, and then moves that
  * branch.
  */
-import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import type { Places } from '../../../runtime/embedded/index.ts';
 import { applyCommitRules } from '../../../shared/workspace/repository/commit-rules.ts';
 import {
   applyLand,
@@ -225,7 +223,12 @@ class Lander {
     const final = await applyCommitRules(io, repository, plan, {
       hooks: this.#options.hooks ?? true,
       scratch: join(places.workspaces(this.#view.run.spec.run), `hooks.${process.pid}`),
-      prepare: (tree) => provideCopies(tree, repository, places),
+      prepare: async (tree) =>
+        (await import('../../../shared/workspace/environment/install/node.ts')).copyUserModules(
+          tree,
+          repository,
+          places.prepared,
+        ),
       rebased: ({ task, tree, message }, later) =>
         withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
     });
@@ -311,18 +314,6 @@ function withMerges(view: RunView, chosen: readonly string[]): string[] {
 
 function branchName(ref: string): string {
   return ref.replace('refs/heads/', '');
-}
-
-/**
- * Gives the commit hooks private copies of the dependencies. Hooks run outside the sandbox, where a write through a link would
- * change the user's own packages.
- */
-async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
-  const { linkNodeModules } = await import('../../../shared/workspace/environment/link-node-modules.ts');
-  const { freshCopies } = await import('../../../shared/workspace/environment/private-copies.ts');
-  const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
-  await linkNodeModules(tree, repository, null, undefined, copies);
-  await copies.dropUnusedModules();
 }
 
 /**

@@ -2,7 +2,7 @@
  * Determines what the sandboxed programs of a run can access: the user's repository and tools without their secrets, Skein's own
  * code, dependencies, build caches, and what the user grants explicitly.
  *
- * Dependencies and caches are exposed through "layers". A layer is an overlay mount that lets a program write to a directory and
+ * Shared directories are exposed through "layers". A layer is an overlay mount that lets a program write to a directory and
  * discards the writes afterwards. `places.prepared` is the directory in which Skein keeps installations and caches for all runs
  * of the repository.
  */
@@ -20,7 +20,7 @@ import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import { resolveGrants } from './access.ts';
 import { agentSandboxProblem } from './agent-sandbox.ts';
-import { withPrivateCopies } from './dependency-copies.ts';
+import { withPrivateDependencies } from './private-dependencies.ts';
 import { cachedSurveyor, type RepositorySurvey, sandboxVisibility } from '../../../shared/workspace/sandbox-paths.ts';
 
 export interface Confinement {
@@ -50,8 +50,7 @@ export function confiner({
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
       // The survey lists the dependency directories, secrets and build manifests in the user's working tree.
       const found = await surveyRepository(repository);
-      // Where layers are unavailable, the program uses private copies of the dependencies instead.
-      const copies = await withPrivateCopies(options, requested, { repository, prepared: places.prepared });
+      const own = await withPrivateDependencies(options, requested, { repository, prepared: places.prepared });
       const { read, ports, sockets } = resolveGrants(access, repository);
       const store = join(places.prepared, 'caches');
       // The variables and mounts that give the program warm build caches. The `afterwards` jobs save or remove what it wrote.
@@ -69,13 +68,13 @@ export function confiner({
       const sandbox: Sandbox = {
         ...requested,
         ...view,
-        writable: [...requested.writable, ...copies.writable],
+        writable: [...requested.writable, ...own.writable],
         layers: [...(requested.layers ?? []), ...dependencyLayers(repository, found, places, requested), ...warm.layers],
-        caches: [...(requested.caches ?? []), ...warm.caches],
+        caches: [...(requested.caches ?? []), ...own.layers, ...warm.caches],
         ports: [...(requested.ports ?? []), ...ports],
         sockets: [...(requested.sockets ?? []), ...sockets],
       };
-      const env = { ...(requested.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...copies.env, ...warm.env };
+      const env = { ...(requested.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...own.env, ...warm.env };
       try {
         return await io.exec(argv, { ...options, label, env, sandbox });
       } finally {
@@ -87,8 +86,8 @@ export function confiner({
 }
 
 /**
- * Returns the dependency directories that need a layer. A checkout links to them, and tools fail if they cannot write caches next
- * to their packages. `found.outside` lists the directories outside the repository to which its installed packages link.
+ * Returns the dependency directories that need a throwaway layer. Programs reach them by absolute paths, or by the links of a
+ * workspace from release 0.5.0, and tools fail if they cannot write caches next to their packages.
  */
 function dependencyLayers(repository: string, found: RepositorySurvey, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));

@@ -1,18 +1,18 @@
 /** The `work.workspace` activity, which gives an attempt a private clone with its dependencies installed. */
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
-import { homedir, tmpdir } from 'node:os';
+import { copyFile, mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { withAgentPython } from '../../../shared/workspace/environment/agent-python.ts';
-import { registryConfiguration } from '../../../shared/workspace/environment/credentials.ts';
 import { copyGrantedFiles } from '../../../shared/workspace/environment/granted-files.ts';
-import { createsEnvironment, IN_PROJECT } from '../../../shared/workspace/environment/python-environment.ts';
 import { provideDependencies } from '../../../shared/workspace/environment/tree-dependencies.ts';
 import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/index.ts';
-import { childEnv, freePort, workspaceActivity } from '../../../shared/workspace/index.ts';
+import { baseIndexPath, earlierIndexPath, workspaceActivity } from '../../../shared/workspace/index.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
+import { runInCheckout, runPostinstall } from '../checks/io/index.ts';
 
 const SETUP_MS_MAX = 10 * 60_000;
 /**
@@ -28,58 +28,39 @@ export function preparedWorkspace({
 }: WorkTableOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return workspaceActivity({
     places,
-    prepare: async ({ repository, setup, sandbox = 'none', installOnline = false }, tree, { exec, signal }) => {
-      // A failed install does not stop the agent, whose task may be to fix it. The checks of its change report the failure.
-      const { env } = await provideDependencies({
-        clone: tree,
-        repository,
-        prepared: places.prepared,
-        sandbox,
-        online: installOnline,
-        setup,
-        exec,
-        signal,
-        passEnv,
-        isWorkspace: true,
-      });
-      const saveVariables = async (): Promise<void> => {
-        const variables = await withAgentPython(env, { clone: tree, source: repository, setup });
-        if (Object.keys(variables).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(variables));
-      };
-      // Copy the untracked files of the user's repository that `access` grants to agents.
+    prepare: async ({ repository, base, setup, sandbox = 'none', installOnline = false }, tree, { exec, signal, blobs }) => {
+      const options = { exec, signal, blobs, sandbox, passEnv, env: process.env };
+      // A failed install or `postinstall` does not stop the agent, whose task may be to fix it. The checks report the failure.
+      const request = { clone: tree, repository, prepared: places.prepared, online: installOnline, setup };
+      const dependencies = await provideDependencies({ ...options, ...request });
       await copyGrantedFiles(repository, tree, access);
-      if (setup === null) return saveVariables();
       const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-setup-')));
-      // The user's `setup` command is sandboxed, because it runs scripts that agents may have edited, and the workspace has links
-      // to packages that other workspaces share.
-      const done = await exec(['sh', '-c', setup], {
-        cwd: tree,
-        env: childEnv({
-          from: process.env,
-          temp,
-          port: await freePort(),
-          passEnv,
-          extra: createsEnvironment(setup)
-            ? { ...IN_PROJECT, ...env }
-            : await withAgentPython(env, { clone: tree, source: repository, setup }),
-        }),
-        timeoutMs: SETUP_MS_MAX,
-        keepBytes: 16_384,
-        outputBytesMax: 64 * 1024 * 1024,
-        sandbox: {
-          mode: sandbox,
-          writable: [tree, temp],
-          readable: registryConfiguration(process.env),
-          home: homedir(),
-          network: true,
-        },
-        signal,
-      }).finally(() => removeAll(temp));
-      if (done.ended !== 'exit' || done.exitCode !== 0)
-        throw new ActivityError(`setup failed with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
-          retryable: false,
-        });
-      await saveVariables();
+      const checkout = { directory: tree, source: repository, temp, dependencies };
+      try {
+        if (sandbox === 'full' && (await runPostinstall(checkout, options)).length > 0) {
+          // What the scripts did to tracked files must not become part of the agent's change.
+          const earlier = earlierIndexPath(dirname(tree));
+          const index = join(await mkdtemp(join(temp, 'git-')), 'index');
+          await copyFile(existsSync(earlier) ? earlier : baseIndexPath(dirname(tree), base), index);
+          await runInCheckout(
+            `GIT_INDEX_FILE=${singleQuoted(index)} git checkout-index -af`,
+            '',
+            checkout,
+            options,
+            SETUP_MS_MAX,
+          );
+        }
+        const done =
+          setup === null ? null : await runInCheckout(setup, '', checkout, { ...options, network: true }, SETUP_MS_MAX);
+        if (done !== null && (done.ended !== 'exit' || done.exitCode !== 0))
+          throw new ActivityError(`setup failed with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
+            retryable: false,
+          });
+      } finally {
+        removeAll(temp);
+      }
+      const variables = await withAgentPython(dependencies.env, { clone: tree, source: repository, setup });
+      if (Object.keys(variables).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(variables));
     },
   });
 }

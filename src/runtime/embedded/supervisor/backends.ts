@@ -166,7 +166,7 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
       const { cache } = entry;
       // A build cache (`cache`) has an optional `seed` directory on top of the real one, and its writes go to `scratch` on disk.
       // The writes of any other overlay stay in the stage.
-      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) =>
+      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), cache?.source ?? path].map((source) =>
         bindIntoStage(readOnlySources, source),
       );
       const scratch = cache === undefined ? `${STAGE}/layer${index}` : bindIntoStage(writableSources, cache.scratch);
@@ -240,7 +240,10 @@ function bwrapArguments({ tools }: Backend, { cwd, sandbox, plan, fixtures, prel
     if (entry.kind !== 'layer') return entry.isDirectory ? ['--tmpfs', path] : ['--ro-bind', join(fixtures, 'empty'), path];
     const { cache } = entry;
     if (cache === undefined) return ['--overlay-src', path, '--tmp-overlay', path];
-    const sources = [path, ...(cache.seed === undefined ? [] : [cache.seed])].flatMap((source) => ['--overlay-src', source]);
+    const sources = [cache.source ?? path, ...(cache.seed === undefined ? [] : [cache.seed])].flatMap((source) => [
+      '--overlay-src',
+      source,
+    ]);
     return [...sources, '--overlay', join(cache.scratch, 'upper'), join(cache.scratch, 'work'), path];
   };
   return [

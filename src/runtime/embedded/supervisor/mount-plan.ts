@@ -95,7 +95,8 @@ export function mountPlan(
     const { path } = requested;
     if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
     const parent = nearestEntryAbove(path);
-    const entry = requested.kind === 'layer' && !layers ? readOnlyMount(path) : requested;
+    const entry =
+      requested.kind === 'layer' && !layers && requested.cache?.source === undefined ? readOnlyMount(path) : requested;
     // Undefined for an unconditional request. Such a request is skipped below if its parent already gives the same result.
     const applies = conditional.get(requested)?.(parent);
     if (applies === false) continue;

@@ -113,9 +113,9 @@ export async function sandboxed(
     if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
     else if (sandbox.mode === 'full' && preserved.length > 0)
       preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
-    for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
-      removeAll(path); // an overlay rejects the leftovers of an earlier attempt
-      mkdirSync(path);
+    for (const { scratch } of caches) {
+      removeAll(join(scratch, 'work')); // an overlay rejects the leftovers of an earlier mount
+      for (const name of ['upper', 'work']) mkdirSync(join(scratch, name), { recursive: true });
     }
     // The sandbox replaces /tmp, so a program located there needs its directory made visible.
     const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;

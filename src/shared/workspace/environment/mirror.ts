@@ -123,7 +123,8 @@ async function placeLink(text: string, path: string): Promise<void> {
   fs.symlinkSync(text, path);
 }
 
-async function copyFile(
+/** Replaces `to` with a copy of `from`. The text of a small script passes through `adapt`. */
+export async function copyFile(
   from: string,
   to: string,
   original: fs.Stats | undefined,

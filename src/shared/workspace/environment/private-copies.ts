@@ -1,6 +1,6 @@
 /**
- * Private copies of installed dependencies. Normally the sandbox protects the user's packages with an overlay mount that discards
- * a program's writes. Where it cannot, each checkout gets copies of the packages.
+ * Private copies of installed dependencies. Normally the sandbox protects the user's packages with an overlay mount.
+ * Where it cannot, each checkout gets copies of the packages.
  *
  * The copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
  * checkout is deleted, the next checkout takes over the set, and the imported `mirror` recopies only what differs. So there are
@@ -11,17 +11,17 @@
  *   owner        the checkout's path
  *   state.json   for each copy, hashes of file metadata ("signatures") by which `mirror` finds what changed
  *   ready        a list of the copies that the checkout uses
- *   tree/        copies of directories in the repository, at their relative paths
+ *   tree/        copies of directories in the repository, at their relative paths; a `node_modules` moves into the checkout
  *   outside/     copies of other directories, at their absolute paths
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
-import { entryAt, namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
+import { entryAt, move, namesIn, realPath, removeAll, within } from '../../../runtime/embedded/paths.ts';
 import { removeTree } from '../repository/remove-tree.ts';
-import { hasLayers } from '../../../runtime/embedded/supervisor/sandbox.ts';
+import { layersOnDisk } from '../../../runtime/embedded/supervisor/sandbox.ts';
 import { mirror, type MirrorRules, ensureUsableDirectory, type Signatures } from './mirror.ts';
 
 /** Directories in `node_modules` that tools write to. They are not copied, so each checkout starts with empty ones. */
@@ -42,12 +42,14 @@ export interface Checkout {
 
 const copiesByCheckout = new Map<string, PrivateCopies>();
 
-/**
- * Whether private copies are needed, because the sandbox has no overlay mounts. Without either, programs would modify the user's
- * dependencies or be unable to write to them.
- */
-export async function needsCopies(mode: Sandbox['mode']): Promise<boolean> {
-  return mode !== 'full' || !(await hasLayers());
+/** Whether private copies are needed, because the sandbox or a file system does not support overlays that keep their writes. */
+export async function needsCopies(mode: Sandbox['mode'], { clone, repository }: Checkout): Promise<boolean> {
+  return mode !== 'full' || !(await layersOnDisk(clone)) || !(await layersOnDisk(repository));
+}
+
+/** Takes the copies out of a checkout that no program uses any more, for the next checkout to repair. */
+export function reclaimCopies(clone: string): void {
+  copiesByCheckout.get(join(realPath(dirname(clone)) ?? '', basename(clone)))?.reclaim();
 }
 
 /**
@@ -75,6 +77,8 @@ export class PrivateCopies {
   #state: Record<string, Signatures> | null = null;
   /** The copies that are up to date and in use, so that they must not be mirrored again. */
   readonly #ready = new Set<string>();
+  /** The relative paths of the `node_modules` that are in the checkout. */
+  readonly #lent = new Set<string>();
   #queue: Promise<unknown> = Promise.resolve();
 
   /**
@@ -97,46 +101,41 @@ export class PrivateCopies {
   }
 
   /**
-   * Copies the directory `path` into the set, and returns the path of the copy. `top` is the root that `path` belongs to: the
-   * repository, or an installation with the same layout. Symbolic links to the repository's own files are redirected into the
-   * checkout. If a link points to an outside directory, that directory is copied too.
+   * Copies the directory `path` into the set, and returns the path of the copy. Symbolic links to the repository's own files are
+   * redirected into the checkout. If a link points to an outside directory, that directory is copied too.
    * @throws ActivityError when the copy cannot be written.
    */
-  directory(path: string, top: string = this.#checkout.repository): Promise<string> {
-    return this.#serialized(path, async () => {
-      const copy = this.#copyPath(path, top);
-      const linked = new Set<string>();
-      await this.#update(path, copy, top, linked);
-      await this.#updateAll(linked, top);
-      return copy;
-    });
+  async directory(path: string): Promise<string> {
+    const top = this.#checkout.repository;
+    const key = path !== top && within(path, top) ? join('tree', relative(top, path)) : join('outside', path);
+    await this.#copy(path, key, top);
+    return join(this.#set, key);
   }
 
-  /** Copies a directory under `top` to the same relative path in the checkout itself, rather than into the set. */
-  intoCheckout(path: string, top: string): Promise<void> {
-    return this.#serialized(path, async () => {
-      const linked = new Set<string>();
-      const from = realpathSync.native(path);
-      const to = join(this.#checkout.clone, relative(top, path));
-      mkdirSync(dirname(to), { recursive: true });
-      await mirror(from, to, {}, this.#rules({ path, from, to, top, linked, modules: this.#checkout.clone }));
-      await this.#updateAll(linked, top);
-    });
+  /** Copies `top/modules` to the same place in the checkout. `top` is the repository, or an installation with its layout. */
+  async intoCheckout(top: string, modules: string): Promise<void> {
+    await this.#copy(join(top, modules), join('tree', modules), top, join(this.#checkout.clone, modules));
+    this.#lent.add(modules);
   }
 
-  /**
-   * Removes each copied `node_modules` that this checkout does not use. It is left from an earlier checkout, and Node would still
-   * resolve packages from it.
-   */
-  async dropUnusedModules(): Promise<void> {
-    for (const path of Object.keys(this.#state ?? {})) {
-      const overlaps = [...this.#ready].some((used) => within(used, path) || within(path, used));
-      if (overlaps || basename(path) !== 'node_modules') continue;
-      if (realPath(dirname(join(this.#set, path))) === dirname(join(this.#set, path))) await removeTree(join(this.#set, path));
+  reclaim(): void {
+    for (const modules of this.#lent) {
+      const path = join(this.#checkout.clone, modules);
+      if (realPath(path) !== path) continue;
+      // A cache may hold the code of a reproduction, which no agent may read.
+      for (const name of namesIn(path)) if (TOOL_CACHES.has(name)) removeAll(join(path, name));
+      move(path, join(this.#set, 'tree', modules));
     }
+    this.#lent.clear();
   }
 
-  #serialized<T>(path: string, job: () => Promise<T>): Promise<T> {
+  #copy(path: string, key: string, top: string, inCheckout?: string): Promise<void> {
+    const job = async (): Promise<void> => {
+      // The outside directories that copied links point to. The set grows during the loop.
+      const linked = new Set<string>();
+      await this.#update(path, key, top, linked, inCheckout);
+      for (const outside of linked) await this.#update(outside, join('outside', outside), top, linked);
+    };
     const turn = this.#queue.then(job).catch((cause: unknown) => {
       const next = 'free disk space, or set SKEIN_CACHE to another directory';
       throw new ActivityError(`cannot copy ${path} to ${this.#set}: ${(cause as Error).message}; ${next}`, { retryable: false });
@@ -145,25 +144,16 @@ export class PrivateCopies {
     return turn;
   }
 
-  #copyPath(path: string, top: string): string {
-    return path !== top && within(path, top) ? join(this.#set, 'tree', relative(top, path)) : join(this.#set, 'outside', path);
-  }
-
-  async #updateAll(linked: Set<string>, top: string): Promise<void> {
-    // `linked` has the outside directories that copied links point to. It grows during the loop.
-    for (const path of linked) await this.#update(path, join(this.#set, 'outside', path), top, linked);
-  }
-
-  async #update(path: string, to: string, top: string, linked: Set<string>): Promise<void> {
-    const key = relative(this.#set, to);
+  async #update(path: string, key: string, top: string, linked: Set<string>, inCheckout?: string): Promise<void> {
     if ([...this.#ready].some((ready) => within(key, ready))) return;
     const state = (this.#state ??= await acquireSet(this.#set, this.#checkout.clone));
     let parent = this.#set;
     for (const name of dirname(key).split('/')) await ensureUsableDirectory((parent = join(parent, name)));
     const from = realpathSync.native(path);
-    const rules = this.#rules({ path, from, to, top, linked, modules: join(this.#set, 'tree') });
-    state[key] = await mirror(from, to, state[key] ?? {}, rules);
-    this.#ready.add(key);
+    const to = inCheckout ?? join(this.#set, key);
+    if (inCheckout !== undefined) move(join(this.#set, key), inCheckout);
+    state[key] = await mirror(from, to, state[key] ?? {}, this.#rules({ path, from, to, top, linked }));
+    if (inCheckout === undefined) this.#ready.add(key);
     writeFileSync(join(this.#set, 'state.json'), JSON.stringify(state));
     writeFileSync(join(this.#set, 'ready'), [...this.#ready].join('\0'));
   }
@@ -173,10 +163,9 @@ export class PrivateCopies {
    * launcher scripts are rewritten. In `job`:
    * - `path` is the directory as requested, `from` is its real path, and `to` is its copy.
    * - `linked` collects the outside directories that links point to.
-   * - `modules` is the root under which the repository's `node_modules` directories are copied.
    */
-  #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string>; modules: string }): MirrorRules {
-    const { path, from, to, top, linked, modules } = job;
+  #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string> }): MirrorRules {
+    const { path, from, to, top, linked } = job;
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
     // After `python -m venv .`, the virtual environment is the repository itself. Only the `VIRTUAL_ENV_PARTS` are copied then.
@@ -184,13 +173,11 @@ export class PrivateCopies {
     // Maps a link target inside the repository to its counterpart for this checkout. Returns null for any other target.
     const inRepository = (target: string): string | null => {
       const base = [top, repository].find((each) => within(target, each));
-      const inner = base === undefined ? null : relative(base, target);
-      return inner === null ? null : join(inner.split('/').includes('node_modules') ? modules : clone, inner);
+      return base === undefined ? null : join(clone, relative(base, target));
     };
-    const originalPathPattern = new RegExp(
-      [...new Set([path, from])].map((each) => `${escapeRegExp(each)}(?![\\w.-])`).join('|'),
-      'g',
-    );
+    // The launchers of a pnpm workspace's member also name the root's `node_modules`.
+    const moved = new Map([[path, to], [from, to], ...(within(to, clone) ? [[top, clone] as const] : [])]);
+    const movedPattern = new RegExp(`(?:${[...moved.keys()].map(escapeRegExp).join('|')})(?![\\w.-])`, 'g');
     return {
       link: (sourcePath, destination, target) => {
         if (within(target, from)) return relative(dirname(destination), join(to, relative(from, target))) || '.';
@@ -205,7 +192,7 @@ export class PrivateCopies {
         )
           return target;
         const redirected = inRepository(target) ?? inRepository(real ?? target);
-        if (redirected !== null) return redirected;
+        if (redirected !== null) return relative(dirname(destination), redirected) || '.';
         // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
         // Null makes `mirror` copy the linked file in place of the link.
@@ -214,12 +201,12 @@ export class PrivateCopies {
       skips: (inner) =>
         enclosesRepository
           ? !VIRTUAL_ENV_PARTS.test(inner)
-          : inner === '.git' || (basename(from) === 'node_modules' && TOOL_CACHES.has(inner)),
+          : inner === '.git' || (basename(path) === 'node_modules' && TOOL_CACHES.has(inner)),
       launchers: (directory) =>
         directory === (isVirtualEnv ? 'bin' : '.bin')
           ? (text) =>
               withUsableShebang(
-                text.replaceAll(originalPathPattern, () => to),
+                text.replaceAll(movedPattern, (original) => moved.get(original)!),
                 to,
               )
           : null,
@@ -281,12 +268,8 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
     // Take over the set if there is none yet. Otherwise mark it for removal if it is old, or else leave it.
     const to = isOwned && !existsSync(set) ? set : ageMs > UNUSED_MS_MAX ? join(pool, `removed-${setName(name)}`) : null;
-    try {
-      if (to !== null) renameSync(other, to);
-      if (to !== null && to !== set) abandoned.push(to);
-    } catch {
-      // Another process renamed this set first.
-    }
+    // The move fails if another process renamed this set first.
+    if (to !== null && move(other, to) && to !== set) abandoned.push(to);
   }
   mkdirSync(set, { recursive: true });
   writeFileSync(join(set, 'owner'), clone);

@@ -17,10 +17,9 @@ import {
   dependencyProblem,
   type TreeDependencies,
 } from './install/request.ts';
-import { freshCopies, needsCopies } from './private-copies.ts';
 import { createsEnvironment } from './python-environment.ts';
 
-export type { DependencyProblem, DependencyRequest } from './install/request.ts';
+export type { DependencyProblem, DependencyRequest, TreeDependencies } from './install/request.ts';
 
 export async function provideDependencies(request: DependencyRequest): Promise<TreeDependencies> {
   const clone = realpathSync.native(request.clone);
@@ -32,15 +31,14 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
     online: request.online || request.setup !== null,
     env: request.env ?? process.env,
     files: await projectFiles(clone),
-    ...(request.isUnconfined === true || (await needsCopies(request.sandbox))
-      ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) }
-      : {}),
   };
-  const parts: Partial<TreeDependencies>[] = [];
-  for (const installer of [provideNode, provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers])
+  const node = await provideNode(installing);
+  const parts = [node];
+  for (const installer of [provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers])
     parts.push(await installer(installing));
   const problems = parts.flatMap((part) => part.problem ?? []);
   return {
+    ...node,
     notes: parts.flatMap(({ notes }) => notes ?? []),
     problem: problems.find(({ kind }) => kind === 'broken') ?? problems[0] ?? null,
     env: Object.fromEntries(parts.flatMap(({ env }) => Object.entries(env ?? {}))),

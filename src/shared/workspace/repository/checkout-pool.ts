@@ -3,10 +3,11 @@
  * files that a program modified, a checkout is compared with the git index from its creation. That index is kept in memory, where
  * no other program can modify it, so only the process that created a checkout can reuse it.
  */
-import { lstatSync, mkdirSync, renameSync } from 'node:fs';
+import { lstatSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import { realPath } from '../../../runtime/embedded/paths.ts';
+import { move, realPath } from '../../../runtime/embedded/paths.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
+import { reclaimCopies } from '../environment/private-copies.ts';
 import type { Repository } from './git.ts';
 import { parseIndex } from './index-file.ts';
 import { removeInBackground } from './remove-tree.ts';
@@ -87,6 +88,7 @@ export function withdrawCheckout(tree: string): void {
 /** Moves a checkout into its pool if it can be reused. Otherwise leaves it for the caller to delete. */
 export function releaseCheckout(tree: string): void {
   const path = canonical(tree);
+  if (!useCounts.has(path)) reclaimCopies(path);
   const pool = findPool(path);
   const pristine = pool?.lent.get(path);
   if (pool === undefined || pristine === undefined) return;
@@ -120,14 +122,4 @@ function canonical(path: string): string {
 
 function findPool(path: string): Pool | undefined {
   return [...pools].find(({ root }) => path.startsWith(root + sep));
-}
-
-function move(from: string, to: string): boolean {
-  try {
-    mkdirSync(join(to, '..'), { recursive: true });
-    renameSync(from, to);
-    return true;
-  } catch {
-    return false; // the directory is gone or a program removed its permissions, so a new checkout is made instead
-  }
 }

@@ -3,6 +3,7 @@
  * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
  * ref.
  */
+import { reclaimCopies } from '../environment/private-copies.ts';
 import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, trailers, writeCommit } from './commits.ts';
 import { type GitIo, repositoryAt } from './git.ts';
@@ -56,6 +57,7 @@ export async function applyCommitRules(
     try {
       hookOutcome = await runHooks(io, repository, run);
     } finally {
+      reclaimCopies(rules.scratch);
       await removeTree(rules.scratch);
     }
     if (!hookOutcome.ok) {

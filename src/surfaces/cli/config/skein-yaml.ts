@@ -25,7 +25,7 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '# checks:',
     ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map((line) => `# ${line}`),
     '',
-    '# A shell command that prepares a fresh clone, when linking the installed dependencies is not enough.',
+    '# A shell command that prepares a fresh clone, when the installed dependencies are not enough.',
     ...(setup === null ? ['# setup: npm ci'] : [`setup: ${scalar(setup)}`]),
     '',
     '# Kinds of change that become ready without review; skein help review lists them.',

@@ -1,4 +1,4 @@
-import { existsSync, lstatSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -29,7 +29,7 @@ describe('dependencies that need no package manager', () => {
       'package-lock.json': '{"version":"2.0.0","packages":{}}',
     });
     expect(found).toMatchObject({ problem: null, notes: [], directories: [] });
-    expect(lstatSync(join(found.clone, 'node_modules/a')).isSymbolicLink()).toBe(true);
+    expect(existsSync(join(found.clone, 'node_modules/a'))).toBe(true);
     expect(started).toEqual([]);
   });
 

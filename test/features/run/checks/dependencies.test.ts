@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, lstatSync, readFileSync, realpathSync } from 'node:fs';
-import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { chmod, mkdir, readdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
@@ -8,8 +8,12 @@ import {
   languageEnv,
   externalLinkTargets,
   listMissingIgnoredFiles,
-  linkNodeModules,
+  copyUserModules,
+  moduleLayers,
+  provideDependencies,
 } from '../../../../src/shared/workspace/index.ts';
+import { mountModules } from '../../../../src/shared/workspace/environment/dependency-layers.ts';
+import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { surveyWorkingTree } from '../../../../src/shared/workspace/environment/survey.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { git, repository as gitRepository, temporary } from '../repositories.ts';
@@ -57,12 +61,8 @@ async function npmLayout(): Promise<Repository> {
     'node_modules/plugin/index.js': "module.exports = require('deep');",
     'node_modules/@s/scoped/package.json': manifest('@s/scoped'),
     'node_modules/@s/scoped/index.js': 'module.exports = 2;',
-    'node_modules/@s/eslint-config/package.json': manifest('@s/eslint-config'),
-    'node_modules/@s/eslint-config/index.js': 'module.exports = __dirname;',
     'node_modules/.cache/x': 'mine',
     'node_modules/.vite/x': 'mine',
-    // npm's own list answers for what it names, manifests for the rest
-    'node_modules/.package-lock.json': JSON.stringify({ packages: { 'node_modules/plugin': { dependencies: { deep: '*' } } } }),
     'packages/app/node_modules/nested/package.json': manifest('nested'),
     'packages/app/node_modules/nested/index.js': 'module.exports = 3;',
   });
@@ -112,105 +112,46 @@ async function cloneOf(repository: Repository): Promise<string> {
   return clone;
 }
 
-const resolved = (clone: string, from: string, name: string): string =>
-  execFileSync('node', ['-p', `require.resolve(${JSON.stringify(name)})`], { cwd: join(clone, from), encoding: 'utf8' }).trim();
+describe.each([...new Set(['none', (await detectSandbox()).mode])])('dependencies in a clone with the sandbox %s', (mode) => {
+  async function provided(repository: Repository) {
+    const clone = await cloneOf(repository);
+    const request = { clone, repository: repository.top, prepared: repository.places.prepared, sandbox: mode };
+    await provideDependencies({ ...request, online: false, setup: null, exec: direct });
+    const run = async (line: string) => {
+      const sandbox = { mode, writable: [clone], readable: [repository.top], caches: moduleLayers(clone), network: false };
+      const { argv } = await sandboxed(['sh', '-ec', line], clone, sandbox);
+      return execFileSync('sh', ['-c', '"$@" 3>/dev/null', 'sh', ...argv], { cwd: clone, encoding: 'utf8' }).trim();
+    };
+    return { clone, run };
+  }
 
-describe('dependencies in a clone', () => {
   it.each([
     ['npm', npmLayout],
     ['pnpm', pnpmLayout],
-  ])('resolve siblings into the clone and the rest into the installed packages (%s)', async (_name, layout) => {
-    const repository = await layout();
-    const clone = await cloneOf(repository);
-    const provided = await linkNodeModules(clone, repository.top);
-    expect(resolved(clone, 'packages/app', '@w/lib')).toBe(join(clone, 'packages/lib/index.js'));
-    expect(resolved(clone, '.', 'plain')).toContain(`${repository.top}/node_modules/`);
-    // A package that needs a sibling, through another package, sees the clone's.
+  ])('lie inside it, and load its own workspace members (%s)', async (_name, layout) => {
+    const { clone, run } = await provided(await layout());
+    expect(await run(`node -p "require.resolve('plain')"`)).toContain(`${clone}/node_modules/`);
     await writeFile(join(clone, 'packages/lib/index.js'), "module.exports = () => 'clone';");
-    expect(
-      execFileSync('node', ['-p', "require('plugin')()"], { cwd: join(clone, 'packages/app'), encoding: 'utf8' }).trim(),
-    ).toBe('clone');
-    expect(provided.copied.map((path) => path.split('/').at(-1))).toEqual(expect.arrayContaining(['deep', 'plugin']));
-    expect(provided.notes).toEqual([]);
+    expect(await run(`cd packages/app; node -p "require('plugin')()"`)).toBe('clone');
+    expect(existsSync(join(clone, 'node_modules/plain/index.js'))).toBe(true);
   });
 
-  it('have a private .bin, private caches and a private lock file', async () => {
-    const repository = await npmLayout();
-    const clone = await cloneOf(repository);
-    await linkNodeModules(clone, repository.top);
-    expect(lstatSync(join(clone, 'node_modules')).isSymbolicLink()).toBe(false);
-    expect(await readdir(join(clone, 'node_modules/.cache'))).toEqual([]);
-    expect(await readdir(join(clone, 'node_modules/.vite'))).toEqual([]);
-    expect(realpathSync(join(clone, 'node_modules/.bin/lib'))).toBe(join(clone, 'packages/lib/bin.js'));
-    expect(realpathSync(join(clone, 'node_modules/.bin/plain'))).toBe(join(repository.top, 'node_modules/plain/cli.js'));
-    expect(resolved(clone, 'packages/app', 'nested')).toBe(join(repository.top, 'packages/app/node_modules/nested/index.js'));
-    await writeFile(join(clone, 'node_modules/.cache/y'), '');
-    await writeFile(join(clone, 'node_modules/new'), '');
-    expect(existsSync(join(repository.top, 'node_modules/.cache/y'))).toBe(false);
-    expect(existsSync(join(repository.top, 'node_modules/new'))).toBe(false);
-  });
-
-  it('have the shared settings of ESLint where its patterns start', async () => {
-    const repository = await npmLayout();
-    const clone = await cloneOf(repository);
-    await linkNodeModules(clone, repository.top);
-    expect(resolved(clone, '.', '@s/eslint-config')).toBe(join(clone, 'node_modules/@s/eslint-config/index.js'));
-  });
-
-  it('point launchers with absolute paths into the clone', async () => {
+  it('have absolute links and launchers that lead into it', async () => {
     const repository = await pnpmLayout();
-    const clone = await cloneOf(repository);
-    await linkNodeModules(clone, repository.top);
-    expect(await readFile(join(clone, 'packages/app/node_modules/.bin/plugin'), 'utf8')).toContain(
-      `"${clone}/node_modules/.pnpm`,
-    );
+    await link(repository.top, { 'node_modules/absolute': join(repository.top, 'packages/lib') });
+    const { clone, run } = await provided(repository);
+    expect(await run('cd node_modules/absolute; pwd -P')).toBe(join(clone, 'packages/lib'));
+    expect(await run('cat packages/app/node_modules/.bin/plugin')).toContain(`"${clone}/node_modules/.pnpm`);
   });
+});
 
-  it('name a link that leaves the repository', async () => {
-    const repository = await npmLayout();
-    await mkdir(join(repository.home, 'elsewhere'));
-    await link(repository.top, { 'node_modules/linked': join(repository.home, 'elsewhere') });
-    const clone = await cloneOf(repository);
-    expect((await linkNodeModules(clone, repository.top)).notes).toEqual([
-      `node_modules/linked links to ${join(repository.home, 'elsewhere')}, outside the repository: it is used as it is there`,
-    ]);
-  });
-
-  it('are the same after a second time', async () => {
-    const repository = await npmLayout();
-    const clone = await cloneOf(repository);
-    const first = await linkNodeModules(clone, repository.top);
-    expect(await linkNodeModules(clone, repository.top)).toEqual(first);
-  });
-
-  it('reuse the links of the first clone, as hard links', async () => {
-    const repository = await Repository.make({ 'package.json': '{}', '.gitignore': 'node_modules\n' });
-    open.push(repository);
-    for (let n = 0; n < 300; n += 1) await mkdir(join(repository.top, `node_modules/p${n}`), { recursive: true });
-    const clone = await cloneOf(repository);
-    const made = join(repository.home, 'made');
-    for (let n = 0; n < 2; n += 1) {
-      await rm(join(clone, 'node_modules'), { recursive: true, force: true });
-      expect((await linkNodeModules(clone, repository.top, made)).links).toBe(300);
-      expect((await readdir(join(clone, 'node_modules'))).length).toBe(300);
-      expect(realpathSync(join(clone, 'node_modules/p7'))).toBe(join(repository.top, 'node_modules/p7'));
-    }
-    expect(lstatSync(join(clone, 'node_modules/p7')).nlink).toBe(process.platform === 'linux' ? 2 : 1);
-  });
-
-  it('share no name with another clone: what one unlinks or replaces stays in the other', async () => {
-    const repository = await npmLayout();
-    const made = join(repository.home, 'made');
-    const one = await cloneOf(repository);
-    const other = join(repository.home, 'other', 'tree');
-    await repository.checkout(repository.tree(), other);
-    await linkNodeModules(one, repository.top, made);
-    await linkNodeModules(other, repository.top, made);
-    await rm(join(one, 'node_modules/plain'));
-    await writeFile(join(one, 'node_modules/plain'), 'mine');
-    expect(realpathSync(join(other, 'node_modules/plain'))).toBe(join(repository.top, 'node_modules/plain'));
-    expect(resolved(other, 'packages/app', '@w/lib')).toBe(join(other, 'packages/lib/index.js'));
-  });
+it('names a link that leaves the repository', async () => {
+  const repository = await npmLayout();
+  await mkdir(join(repository.home, 'elsewhere'));
+  await link(repository.top, { 'node_modules/linked': join(repository.home, 'elsewhere') });
+  expect(await mountModules(await cloneOf(repository), repository.top, 'node_modules')).toEqual([
+    `node_modules/linked links to ${join(repository.home, 'elsewhere')}, outside the repository: it is used as it is there`,
+  ]);
 });
 
 describe('a saboteur in a workspace sibling', () => {
@@ -234,7 +175,7 @@ describe('a saboteur in a workspace sibling', () => {
 
     // The agent's clone: it edits the sibling where its own package sees it.
     const clone = await cloneOf(repository);
-    await linkNodeModules(clone, repository.top);
+    await copyUserModules(clone, repository.top, repository.places.prepared);
     const through = ['packages/app/node_modules/@w/lib', 'node_modules/@w/lib'].find((path) => existsSync(join(clone, path)))!;
     await writeFile(join(clone, through, 'index.js'), 'module.exports = (a, b) => a - b;');
     expect(readFileSync(join(repository.top, 'packages/lib/index.js'), 'utf8')).toBe(before);
@@ -339,16 +280,17 @@ describe('packages that are linked from outside the repository', () => {
       'node_modules/broken': join(store.top, 'gone'),
     });
     const top = realpathSync(store.top);
-    expect((await externalLinkTargets(repository.top)).toSorted()).toEqual([join(top, 'linked'), join(top, 'node_modules')]);
+    expect(externalLinkTargets(repository.top).toSorted()).toEqual([join(top, 'linked'), join(top, 'node_modules')]);
   });
 });
 
 it('rewrites the paths in launcher scripts, and leaves binaries as they are', async () => {
-  const [source, clone] = [realpathSync(temporary('source')), realpathSync(temporary('clone'))];
+  const [source, clone] = [realpathSync(temporary('source')), join(realpathSync(temporary('clone')), 'tree')];
+  await mkdir(clone);
   const files = { script: `exec ${source}/é`, native: Buffer.of(0x7f, 0xff, 0xfe), padded: `\0${source}/x` };
   await mkdir(join(source, 'node_modules/.bin'), { recursive: true });
   for (const [name, content] of Object.entries(files)) await writeFile(join(source, 'node_modules/.bin', name), content);
-  await linkNodeModules(clone, source, null, ['']);
+  await mountModules(clone, source, 'node_modules');
   expect(Object.keys(files).map((name) => readFileSync(join(clone, 'node_modules/.bin', name)))).toEqual(
     [`exec ${clone}/é`, files.native, files.padded].map((content) => Buffer.from(content)),
   );

@@ -5,6 +5,8 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { type DependencyRequest, provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
+import { singleQuoted } from '../../../../src/core/kernel/shell-quote.ts';
+import { moduleLayers } from '../../../../src/shared/workspace/environment/dependency-layers.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/exec.ts';
 import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { Repository } from './repository.ts';
@@ -68,7 +70,15 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
       env,
       ...options,
     });
-    return { ...found, clone, run: (line: string) => sh(line, clone, found.env) };
+    const run = async (line: string): Promise<string> => {
+      const caches = moduleLayers(clone);
+      if (caches.length === 0) return sh(line, clone, found.env);
+      const sandbox = { mode, writable: [clone, home], readable: [repository.home, repository.top], caches, network: true };
+      const wrapped = await sandboxed(['sh', '-c', line], clone, sandbox);
+      if (!wrapped.ok) throw new Error(wrapped.why);
+      return sh(`${wrapped.argv.map(singleQuoted).join(' ')} 3>/dev/null`, clone, found.env);
+    };
+    return { ...found, clone, run };
   };
   return { repository, home, started, sh, checkout };
 }

@@ -6,6 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { confiner } from '../../../../src/features/run/workspace/confinement.ts';
 import type { ActivityIo } from '../../../../src/runtime/embedded/activity.ts';
 import { provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
+import { releaseCheckout } from '../../../../src/shared/workspace/repository/checkout-pool.ts';
 import { direct } from '../../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../../src/runtime/embedded/paths.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
@@ -33,7 +34,7 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
   write(repository, { ...tracked, ...installed });
   const places = repositoryPlaces(repository, { SKEIN_CACHE: join(base, 'the cache') });
   const io = confiner({ places })('test', repository, { exec: direct } as ActivityIo);
-  const checkout = async (name: string, isWorkspace = false) => {
+  const checkout = async (name: string) => {
     const clone = join(base, name);
     removeAll(clone);
     write(clone, { ...tracked, '.git/HEAD': '' });
@@ -46,7 +47,6 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
       online: false,
       setup: null,
       exec: direct,
-      isWorkspace,
     });
     const run = async (script: string, env: Record<string, string> = {}) => {
       const { stdout, stderr } = await io.exec(['/bin/sh', '-ec', script], {
@@ -59,7 +59,11 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
       });
       return `${stdout.toString()}${stderr.toString()}`.trim();
     };
-    return { run, remove: () => removeAll(clone), inode: (path: string) => fs.statSync(join(clone, path), { bigint: true }) };
+    const remove = () => {
+      releaseCheckout(clone);
+      removeAll(clone);
+    };
+    return { run, remove, inode: (path: string) => fs.statSync(join(clone, path), { bigint: true }) };
   };
   const listing = 'find . | sort; find . -type f -exec cksum {} + | sort';
   const users = () => execFileSync('sh', ['-c', listing], { cwd: dirname(repository), encoding: 'utf8' });
@@ -101,18 +105,14 @@ const LAYOUTS: Record<string, [installed: Record<string, string>, path: string]>
 describe('dependencies without a throwaway layer', () => {
   it.for(Object.keys(LAYOUTS))('a write to %s reaches neither the user nor another checkout', async (name) => {
     const [installed, path] = LAYOUTS[name]!;
-    // Without a lock file an agent's workspace gets the packages themselves, and no links to them.
-    for (const isWorkspace of [false, true]) {
-      const { 'package-lock.json': _, ...unlocked } = TRACKED;
-      const user = machine(installed, isWorkspace ? { ...unlocked, 'package.json': '{"workspaces":["packages/*"]}' } : TRACKED);
-      const before = user.users();
-      const [first, second] = await Promise.all([user.checkout('1', isWorkspace), user.checkout('2', isWorkspace)]);
-      expect(await first.run(`cat ${path}; printf new >${path}; cat ${path}`)).toBe('oldnew');
-      expect(await second.run(`cat ${path}`)).toBe('old');
-      first.remove();
-      expect(await (await user.checkout('3', isWorkspace)).run(`cat ${path}`)).toBe('old');
-      expect(user.users()).toBe(before);
-    }
+    const user = machine(installed);
+    const before = user.users();
+    const [first, second] = await Promise.all([user.checkout('1'), user.checkout('2')]);
+    expect(await first.run(`cat ${path}; printf new >${path}; cat ${path}`)).toBe('oldnew');
+    expect(await second.run(`cat ${path}`)).toBe('old');
+    first.remove();
+    expect(await (await user.checkout('3')).run(`cat ${path}`)).toBe('old');
+    expect(user.users()).toBe(before);
   });
 
   it('a later checkout takes over the copy, and only what changed on either side is copied again', async () => {

@@ -10,6 +10,7 @@ import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
+import { postinstallProblems } from './postinstall.ts';
 import { redetectChecks, isDetected } from './detection/redetect.ts';
 import { mayBuild } from './detection/script.ts';
 import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
@@ -94,7 +95,7 @@ export async function describeBaseline(
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
     unstable,
     serial,
-    notes: [...notes, ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(verdicts))],
+    notes: [...notes, ...postinstallProblems(verdicts[0]), ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(verdicts))],
     red: verdicts.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
     ...(unusable.length === 0 ? {} : { unusable }),
   };

@@ -14,10 +14,12 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { baselineOnDemand } from './base-on-demand.ts';
+import { brokenPostinstall } from './broken-postinstall.ts';
 import type { Checks, CoverageProbe } from './checker.ts';
 import { comparisonGaps } from './comparison-gaps.ts';
 import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
+import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
 import { classifyCommand } from './detection/script.ts';
 import { Diagnosis } from './unusable.ts';
@@ -126,6 +128,16 @@ async function judgeRuns(
   const earlier = baseline[0]?.earlier ?? [];
   const taskSpecs = taskCheckSpecs(payload);
   const judge = new Judge(payload, baseline, runs.measured.checks.filter(isShared), rules.judge);
+  // This comes before any verdict is cached, so that a transient failure is not remembered.
+  const broken = await brokenPostinstall(checks, payload, { before: baseline[0], after: runs.measured.results[0]?.verdict }, io);
+  if (broken.length > 0)
+    return {
+      verdicts: [],
+      violations: broken,
+      blob: await io.blobs.put('[]'),
+      failure: rules.failureText(broken, []).slice(0, FAILURE_MAX),
+    };
+
   const measured = await runs.settle({
     unstable: payload.unstable,
     before: (check) => judge.before(check),
@@ -159,6 +171,7 @@ async function judgeRuns(
   const summaries = [...passed.verdicts];
   for (const [at, pair] of outcome.compared.entries()) {
     const gaps = await comparisonGaps(pair, payload, io);
+    if (at === 0) gaps.push(...postinstallProblems(verdicts[0]).map((text) => `generated code, because ${text}`));
     if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: clip(gaps.join('; ')) };
   }
 
@@ -285,12 +298,13 @@ const resultKey = ({ path, text, code }: work.ScannerResult): string => `${path}
 function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: readonly VerdictWithSpec[]): boolean {
   const serializeSpecs = (verdicts: readonly VerdictWithSpec[]): string =>
     JSON.stringify(
-      verdicts.map(({ spec, earlier, failing, sarif }) => [
+      verdicts.map(({ spec, earlier, failing, sarif, postinstall }) => [
         spec.name,
         spec.command,
         spec.directory,
         earlier,
         failing,
+        postinstall?.filter(({ problem }) => problem === null),
         sarif?.results.map(resultKey),
         sarif?.suppressed.map(resultKey),
       ]),

@@ -16,6 +16,7 @@ import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, treeOnDisk } from './detection/redetect.ts';
+import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
 import { mayBuild } from './detection/script.ts';
 import { withServices } from './service-locks.ts';
@@ -82,7 +83,7 @@ export interface RunChecks {
 }
 
 /** The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup` command failed. */
-export interface CheckoutStatus {
+export interface CheckoutStatus extends Pick<Verdict, 'postinstall'> {
   readonly failed: Omit<work.CheckVerdict, 'check'> | null;
   readonly notes: readonly string[];
   readonly problem: DependencyProblem | null;
@@ -311,10 +312,11 @@ export class Checks {
       await copyGrantedFiles(target.repository, directory, this.options.access);
       const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
       const options: RunCheckOptions = { ...execOptions, blobs: io.blobs };
+      const postinstall = await runPostinstall(checkout, options);
       const startedAt = performance.now();
       const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
       if (target.setup !== null && failed === null) this.#setupMs.set(target.setup, performance.now() - startedAt);
-      return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
+      return await job(checkout, options, { failed, postinstall, notes: dependencies.notes, problem: dependencies.problem });
     } finally {
       releaseCheckout(join(checkoutParent, 'tree'));
       await removeDirectories(places, checkoutParent, temp);
@@ -401,14 +403,15 @@ async function runAll(
   checks: readonly work.CheckSpec[],
   checkout: Checkout,
   options: RunCheckOptions,
-  { failed }: CheckoutStatus,
+  { failed, postinstall = [] }: CheckoutStatus,
   { onVerdict, probe, isProbed }: Observers,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
   for (const check of checks) {
     if (options.signal.aborted) break;
     const runner = probe !== undefined && isProbed?.(check) === true && probe.wants(check) ? probe : { run: runCheck };
-    const verdict = failed === null ? await runner.run(check, checkout, options) : { ...failed, check: check.name };
+    const result = failed === null ? await runner.run(check, checkout, options) : { ...failed, check: check.name };
+    const verdict = postinstall.length === 0 ? result : { ...result, postinstall };
     verdicts.push(verdict);
     onVerdict?.(summarizeVerdict(verdict), verdict);
   }

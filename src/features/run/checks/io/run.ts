@@ -12,6 +12,7 @@ import { registryConfiguration } from '../../../../shared/workspace/environment/
 import { childEnv, freePort } from '../../../../shared/workspace/environment/env.ts';
 import { languageEnv } from '../../../../shared/workspace/environment/languages.ts';
 import { editableHook, installHookCommand } from '../../../../shared/workspace/environment/languages-editable.ts';
+import type { TreeDependencies } from '../../../../shared/workspace/environment/tree-dependencies.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
 import { withRunnerHooks } from './events/hooks.ts';
 import { watchReports } from './reports/junit-reports.ts';
@@ -30,11 +31,7 @@ export interface Checkout {
   /** TMPDIR and caches of this checkout. */
   readonly temp: string;
   /** The variables and directories of dependencies that were installed for this tree. */
-  readonly dependencies?: {
-    readonly env: Readonly<Record<string, string>>;
-    readonly directories: readonly string[];
-    readonly hasOwnPython?: boolean;
-  };
+  readonly dependencies?: Omit<TreeDependencies, 'notes' | 'problem'>;
 }
 
 export interface RunCheckOptions {

@@ -6,7 +6,15 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 
+export interface PostinstallResult {
+  readonly manifest: string;
+  /** A phrase such as "failed offline", or null if the script passed. */
+  readonly problem: string | null;
+}
+
 export interface Verdict extends work.CheckVerdict {
+  /** The results of the project's `postinstall` scripts in the check's checkout. */
+  readonly postinstall?: readonly PostinstallResult[];
   /** Set in a baseline: the check's definition in the baseline's tree. */
   readonly spec?: work.CheckSpec;
   /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */

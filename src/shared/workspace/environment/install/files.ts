@@ -86,7 +86,7 @@ export async function projectFiles(top: string): Promise<string[]> {
   return files.toSorted();
 }
 
-function entriesIn(directory: string): Dirent[] {
+export function entriesIn(directory: string): Dirent[] {
   try {
     return readdirSync(directory, { withFileTypes: true });
   } catch {

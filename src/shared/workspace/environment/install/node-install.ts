@@ -152,7 +152,7 @@ async function tryInstall(
  * Copies `from/node_modules`, if it exists. The files are not hard-linked, because an install script could then write to the
  * user's files.
  */
-export async function copyModules(request: InstallContext, from: string, to: string): Promise<void> {
+async function copyModules(request: InstallContext, from: string, to: string): Promise<void> {
   const source = await realpath(join(from, 'node_modules')).catch(() => null);
   if (source === null) return;
   await mkdir(to, { recursive: true });

@@ -1,18 +1,15 @@
 /**
- * Provides `node_modules` for each JavaScript project in a checkout. It links to the user's installed packages if they match the
+ * Provides `node_modules` for each JavaScript project in a checkout. It uses the user's installed packages if they match the
  * checkout's manifests, and otherwise makes a new installation. A project's `members` are the directories of its packages.
- *
- * In a request:
- * - `clone` is the checkout, and `repository` is the user's working tree.
- * - `prepared` is Skein's cache directory.
- * - `copies` is set if the sandbox cannot protect the user's packages from writes. It makes private copies of them.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { packageDirectories, linkNodeModules } from '../link-node-modules.ts';
-import { parseObject, table, readCheckoutText } from './files.ts';
-import { copyModules, installNodeProject } from './node-install.ts';
+import { dirname, join } from 'node:path';
+import { realPath } from '../../../../runtime/embedded/paths.ts';
+import { mountModules } from '../dependency-layers.ts';
+import { freshCopies, needsCopies } from '../private-copies.ts';
+import { parseObject, projectFiles, table, readCheckoutText } from './files.ts';
+import { installNodeProject } from './node-install.ts';
 import {
   type DependencyDeclarations,
   declarationEntries,
@@ -23,13 +20,14 @@ import {
   requiredDependencies,
   resolvePackage,
 } from './node-project.ts';
+import { postinstallScripts } from './postinstall.ts';
 import { type DependencyProblem, type Installer, type InstallContext, dependencyProblem } from './request.ts';
 
 /** Where a project's packages come from. The empty object means the user's installed packages. */
 interface ModulesSource {
-  /** The root of the installation to link from. Default: the user's repository. */
+  /** The root of the installation. Default: the user's repository. */
   readonly source?: string;
-  /** Packages to delete from the checkout after linking, relative to its root. */
+  /** Packages to delete from the checkout, relative to its root. */
   readonly removed?: readonly string[];
   readonly problem?: DependencyProblem;
   readonly note?: string;
@@ -37,48 +35,66 @@ interface ModulesSource {
 
 /** Matches a `setup:` command that installs the packages itself, in which case Skein makes no installation. */
 const SETUP_INSTALLS = /\b(npm|pnpm|bun)\b[^;&|]*\s(ci|i|install)\b|\byarn\s*($|[;&|]|install|--)/;
+/** Matches a `setup:` command that names the directory itself. It may remove it, which a mount point does not allow. */
+const SETUP_NAMES_MODULES = /\bnode_modules\/?(?:$|[\s;&|)'"])/;
 
 export const provideNode: Installer = async (request) => {
-  const { clone, repository, copies } = request;
+  const { clone, repository } = request;
   const projects = await nodeProjects(request);
   const vendored = await vendoredAmong(request, projects);
-  const links = join(request.prepared, 'links');
-  const notes: string[] = [];
+  const isInstalledBySetup = SETUP_INSTALLS.test(request.setup ?? '');
   const chosen = new Map<NodeProject, ModulesSource>();
   for (const project of projects)
-    if (!vendored.includes(project))
-      chosen.set(project, SETUP_INSTALLS.test(request.setup ?? '') ? {} : await chooseModulesSource(request, project));
-
-  // The package directories that are already provided for. All others are linked to the user's packages at the end.
-  const handled = new Set(vendored.flatMap(({ members }) => members));
-  for (const [project, { source }] of chosen) {
-    // In an agent's workspace the agent may run `npm install`. In some projects that is safe only with copies (see
-    // `wouldLockLinks`).
-    const isCopied = request.isWorkspace === true && (await wouldLockLinks(request, project));
-    if (source === undefined && !isCopied) continue;
-    for (const member of project.members) handled.add(member);
-    if (!isCopied) notes.push(...(await linkNodeModules(clone, source!, links, project.members, copies)).notes);
-    else for (const member of project.members) await copyInto(request, source ?? repository, member);
-  }
-  const rest = packageDirectories(request.files).filter((directory) => !handled.has(directory));
-  notes.push(...(await linkNodeModules(clone, repository, links, rest, copies)).notes);
-  await copies?.dropUnusedModules();
+    if (!vendored.includes(project)) chosen.set(project, isInstalledBySetup ? {} : await chooseModulesSource(request, project));
 
   const choices = [...chosen.values()];
-  for (const path of choices.flatMap(({ removed }) => removed ?? []))
-    await rm(join(clone, path), { recursive: true, force: true });
+  const removed = choices.flatMap((choice) => choice.removed ?? []);
+  const mustCopy = request.isUnconfined === true || removed.length > 0 || SETUP_NAMES_MODULES.test(request.setup ?? '');
+  const isCopied = mustCopy || (await needsCopies(request.sandbox, request));
+  const copies = freshCopies(request);
+  const resetModules = async (): Promise<string[]> => {
+    const notes: string[] = [];
+    for (const directory of packageDirectories(request.files)) {
+      const project = projects.find(({ members }) => members.includes(directory));
+      if (project !== undefined && vendored.includes(project)) continue;
+      const top = (project && chosen.get(project)?.source) ?? repository;
+      const modules = join(directory, 'node_modules');
+      if (!hasModules(top, directory) || !isPlainPath(join(clone, directory))) continue;
+      if (isCopied) await copies.intoCheckout(top, modules);
+      else notes.push(...(await mountModules(clone, top, modules)));
+    }
+    for (const path of removed.map((each) => join(clone, each)))
+      if (isPlainPath(dirname(path))) await rm(path, { recursive: true, force: true });
+    return notes;
+  };
+  const notes = await resetModules();
+
+  // A nested project that the user has not installed, such as an example, is not in use.
+  const used = isInstalledBySetup ? [] : projects.filter(({ root }) => root === '' || hasModules(clone, root));
   return {
+    resetModules,
+    postinstall: (await Promise.all(used.map((project) => postinstallScripts(request, project)))).flat(),
     notes: [...notes, ...choices.flatMap(({ note }) => note ?? [])],
     problem: choices.find((choice) => choice.problem !== undefined)?.problem ?? null,
     directories: choices.flatMap(({ source }) => source ?? []),
   };
 };
 
-async function copyInto(request: InstallContext, top: string, member: string): Promise<void> {
-  const modules = join(top, member, 'node_modules');
-  if (request.copies === undefined) await copyModules(request, join(top, member), join(request.clone, member));
-  else if (existsSync(modules)) await request.copies.intoCheckout(modules, top); // a plain copy would keep links to the user's files
+/** Gives a checkout private copies of the user's packages, for programs that run outside the sandbox. */
+export async function copyUserModules(tree: string, top: string, prepared: string): Promise<void> {
+  const repository = realpathSync.native(top);
+  const copies = freshCopies({ clone: realpathSync.native(tree), repository, prepared });
+  for (const directory of packageDirectories(await projectFiles(tree)))
+    if (hasModules(repository, directory)) await copies.intoCheckout(repository, join(directory, 'node_modules'));
 }
+
+function packageDirectories(files: readonly string[]): string[] {
+  return ['', ...files.flatMap((path) => /^(.*)\/package\.json$/.exec(path)?.[1] ?? [])];
+}
+
+const hasModules = (top: string, directory: string): boolean => existsSync(join(top, directory, 'node_modules/'));
+/** False if a script has put a link in the path, which could lead out of the checkout. */
+const isPlainPath = (path: string): boolean => realPath(path) === path;
 
 async function chooseModulesSource(request: InstallContext, project: NodeProject): Promise<ModulesSource> {
   const { clone, repository } = request;
@@ -187,16 +203,4 @@ async function vendoredAmong({ clone, files }: InstallContext, projects: readonl
     }
   }
   return found;
-}
-
-/**
- * Whether `npm install` would create a new lock file here that git does not ignore. That file would record the links to the
- * user's packages and become part of the agent's change. The packages must then be copied instead of linked.
- */
-async function wouldLockLinks({ clone }: InstallContext, project: NodeProject): Promise<boolean> {
-  if (project.manager !== 'npm' || project.lock !== null || existsSync(join(clone, project.root, 'node_modules'))) return false;
-  const texts = await Promise.all(
-    ['.gitignore', join(project.root, '.gitignore'), join(project.root, '.npmrc')].map((path) => readCheckoutText(clone, path)),
-  );
-  return !/^[/*]*package-lock(\.json|\s*=\s*false)/m.test(texts.join('\n'));
 }

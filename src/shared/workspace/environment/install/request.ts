@@ -1,13 +1,12 @@
 /** The request and result types for providing a checkout's dependencies, shared by the installers of all ecosystems. */
 import type { Exec, Sandbox } from '../../../../runtime/embedded/exec.ts';
-import type { PrivateCopies } from '../private-copies.ts';
 
 export interface DependencyRequest {
   /** A fresh checkout. */
   readonly clone: string;
   /** The root of the user's repository. */
   readonly repository: string;
-  /** Skein's cache directory, which holds the installations and links that checkouts share. */
+  /** Skein's cache directory, which holds the installations and copies that checkouts share. */
   readonly prepared: string;
   readonly sandbox: Sandbox['mode'];
   /** True when an installation may use the network. */
@@ -22,8 +21,6 @@ export interface DependencyRequest {
   /** The user's environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly passEnv?: readonly string[];
-  /** True for an agent's workspace, where the agent may run a package manager. */
-  readonly isWorkspace?: boolean;
   /** True if programs will run in the checkout without the sandbox, so that it needs private copies of the packages. */
   readonly isUnconfined?: boolean;
 }
@@ -41,7 +38,16 @@ export interface DependencyProblem {
   readonly detail: string;
 }
 
+export interface PostinstallScript {
+  readonly directory: string;
+  readonly command: string;
+}
+
 export interface TreeDependencies {
+  /** The project's own scripts, which the caller runs. */
+  readonly postinstall?: readonly PostinstallScript[];
+  /** Discards what programs have written to `node_modules`. */
+  readonly resetModules?: () => Promise<unknown>;
   readonly notes: readonly string[];
   /**
    * If set, the checkout has the user's installed versions instead of those that it declares. Its checks then do not test the
@@ -64,11 +70,6 @@ export interface InstallContext extends DependencyRequest {
   readonly env: NonNullable<DependencyRequest['env']>;
   /** The checkout's files, relative to its root, down to the depth at which projects are searched for. */
   readonly files: readonly string[];
-  /**
-   * Makes private copies of the user's installed packages, for the checkout to link to. Set only if the sandbox cannot protect
-   * the originals with an overlay mount.
-   */
-  readonly copies?: PrivateCopies;
 }
 
 export type Installer = (request: InstallContext) => Promise<Partial<TreeDependencies>>;

@@ -1,12 +1,10 @@
-/**
- * Redirects a program to its checkout's private copies of the dependencies. Normally the sandbox protects the user's installed
- * packages with an overlay mount that discards writes. The copies are for sandboxes that have no such overlays.
- */
+/** Gives a program its checkout's own view of the dependencies: overlays where they are supported, and otherwise copies. */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
+import { checkoutLayer, moduleLayers } from '../../../shared/workspace/environment/dependency-layers.ts';
 import { hookIntoCopy } from '../../../shared/workspace/environment/languages-editable.ts';
 import { currentCopies, needsCopies } from '../../../shared/workspace/environment/private-copies.ts';
-import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
+import type { CacheLayer, ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
 import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
 
 export interface Redirected {
@@ -14,20 +12,18 @@ export interface Redirected {
   readonly env: Readonly<Record<string, string>>;
   /** The copies, which the program may write to. */
   readonly writable: readonly string[];
+  readonly layers: readonly CacheLayer[];
 }
 
-/**
- * Copies the Python environments that the program's variables refer to, and rewrites the variables. `prepared` is the cache
- * directory that holds the copies.
- */
-export async function withPrivateCopies(
+/** The Python environments are those that the program's variables refer to. `prepared` is the directory of the copies. */
+export async function withPrivateDependencies(
   { cwd, env }: Pick<ExecOptions, 'cwd' | 'env'>,
   sandbox: Sandbox,
   { repository, prepared }: { readonly repository: string; readonly prepared: string },
 ): Promise<Redirected> {
   const tree = sandbox.writable.find((directory) => within(cwd, directory) && existsSync(join(directory, '.git')));
-  if (tree === undefined || !(await needsCopies(sandbox.mode))) return { env, writable: [] };
-  const copies = currentCopies({ clone: realPath(tree)!, repository: realPath(repository) ?? repository, prepared });
+  if (tree === undefined) return { env, writable: [], layers: [] };
+  const checkout = { clone: realPath(tree)!, repository: realPath(repository) ?? repository, prepared };
   const entries = (name: string): string[] =>
     (env[name] ?? '').split(delimiter).filter((path) => isAbsolute(path) && !sandbox.writable.some((own) => within(path, own)));
   const environments = [
@@ -38,6 +34,16 @@ export async function withPrivateCopies(
     ...environments.filter((path) => existsSync(join(path, 'pyvenv.cfg'))),
     ...entries('PYTHONPATH').filter((path) => namesIn(path).some((name) => name.endsWith('.dist-info'))),
   ];
+  if (!(await needsCopies(sandbox.mode, checkout))) {
+    // A goal's judge also reads a checkout of the base.
+    const others = (sandbox.readable ?? []).filter((path) => existsSync(join(path, '.git')));
+    // An overlay cannot store its writes inside itself.
+    const python = installed.flatMap((path) => realPath(path) ?? []).filter((path) => !within(checkout.clone, path));
+    const layers = [...new Set(python)].map((path) => checkoutLayer(checkout.clone, path));
+    return { env, writable: [], layers: [...layers, ...[checkout.clone, ...others].flatMap(moduleLayers)] };
+  }
+
+  const copies = currentCopies(checkout);
   const moved: (readonly [from: string, to: string])[] = [];
   // oxlint-disable-next-line no-await-in-loop -- they take turns anyway
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
@@ -59,5 +65,5 @@ export async function withPrivateCopies(
   const redirected = Object.entries(env).map(
     ([name, value]) => [name, value.split(delimiter).map(redirect).join(delimiter)] as const,
   );
-  return { env: { ...copyModeEnv, ...Object.fromEntries(redirected) }, writable: copies.directories };
+  return { env: { ...copyModeEnv, ...Object.fromEntries(redirected) }, writable: copies.directories, layers: [] };
 }
