@@ -191,3 +191,4 @@ export { described } from './schemas/described.ts';
 export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, isLinkScope, USER_SCOPE_PREFIX } from './user-key.ts';
 export { schemaFieldNames } from './schemas/json-schema.ts';
 export { isQuestion, messageTail } from './runs/questions.ts';
+export { errorOutsideTests, isErrorOutsideTests } from './runs/completion.ts';

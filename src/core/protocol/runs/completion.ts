@@ -102,3 +102,14 @@ function weakerLabel(verdicts: readonly CheckOutcome[], verifiedBy: readonly str
   const comparison = otherGaps.length === 0 ? gap : `${gap}; and in other checks`;
   return `${ran ? comparison : 'no check ran'}; completion not verified`;
 }
+
+const OUTSIDE_TESTS = 'error outside a test';
+
+/** The finding for an error such as an unhandled rejection. `where` is a file or directory, relative to the repository. */
+export function errorOutsideTests(where: string, message: string): string {
+  return `${OUTSIDE_TESTS}${where === '.' ? '' : ` in ${where}`}: ${message}`;
+}
+
+export function isErrorOutsideTests(finding: string): boolean {
+  return finding.startsWith(OUTSIDE_TESTS);
+}

@@ -120,7 +120,7 @@ describe('the baseline', () => {
     const waiting = Promise.withResolvers<void>();
     let reached = 0;
     const stopping: Exec = async (argv, options) => {
-      if (argv[2] !== 'test -f a') return direct(argv, options);
+      if (!argv[2]?.endsWith('; test -f a')) return direct(argv, options);
       if ((reached += 1) === 2) waiting.resolve(stop.abort());
       await waiting.promise;
       return direct(argv, options);
@@ -129,7 +129,7 @@ describe('the baseline', () => {
     await expect(stopped).rejects.toThrow('cancelled');
     const started: string[] = [];
     const counting: Exec = (argv, options) => {
-      if (argv[0] === '/bin/sh') started.push(argv[2]!);
+      if (argv[0] === '/bin/sh') started.push(argv[2]!.replace(/^.*hooks\.sh'; /, ''));
       return direct(argv, options);
     };
     const result = await parts(repository).baseline(payload, repository.io('c', counting));

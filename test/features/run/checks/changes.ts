@@ -31,7 +31,7 @@ export async function project(
   /** Every program that was started: a shell line, or `git`. */
   const started: string[] = [];
   const exec: Exec = (argv, options) => {
-    started.push(argv[0] === '/bin/sh' ? argv[2]! : argv[0]!);
+    started.push(argv[0] === '/bin/sh' ? argv[2]!.replace(/^.*hooks\.sh'; /, '') : argv[0]!);
     return direct(argv, options);
   };
   // The key names a temporary directory, which tests that run side by side must not share.

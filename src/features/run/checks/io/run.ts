@@ -5,7 +5,7 @@
 import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { registryConfiguration } from '../../../../shared/workspace/environment/credentials.ts';

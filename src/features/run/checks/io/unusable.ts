@@ -6,7 +6,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import {
   formatMissingFilesHint,

@@ -7,7 +7,7 @@
  * such as lint errors or errors outside a test, and `sarif` is the report of a static analysis tool (a "scanner").
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { isErrorOutsideTests } from '../../../../core/protocol/runs/runner-errors.ts';
+import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import { describeResult, newResults } from './scanner-results.ts';
 import { pairVerdicts } from './test-names.ts';
 import { Violations } from './screening/violations.ts';

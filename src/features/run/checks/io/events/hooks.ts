@@ -1,7 +1,8 @@
 /** Installs the hooks through which test runners report to one run of a check, and collects what they wrote. */
-import { mkdir, mkdtemp, readdir, realpath, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, realpath, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { mayRunTests } from '../detection/script.ts';
 import { readRegularFile } from '../reports/regular-file.ts';
 import { installGoHook } from './go.ts';
@@ -32,7 +33,9 @@ export async function withRunnerHooks<Result>(
       await mkdir(join(scratch, name));
       prelude += (await install(join(scratch, name), events)).replace(/;?\s*$/, '; ');
     }
-    return { result: await run(prelude + spec.command), logs: await readLogs(events) };
+    const script = join(scratch, 'hooks.sh');
+    await writeFile(script, prelude);
+    return { result: await run(`. ${singleQuoted(script)}; ${spec.command}`), logs: await readLogs(events) };
   } finally {
     await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
@@ -42,7 +45,7 @@ export async function withRunnerHooks<Result>(
 async function readLogs(events: string): Promise<string[]> {
   const logs: string[] = [];
   let chars = 0;
-  for (const name of (await readdir(events).catch(() => [])).toSorted()) {
+  for (const name of (await readdir(events).catch((): string[] => [])).toSorted()) {
     const log = await readRegularFile(join(events, name));
     chars += log?.length ?? 0;
     if (log === null || chars > EVENT_CHARS_MAX) return [];

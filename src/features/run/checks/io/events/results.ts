@@ -1,6 +1,6 @@
 /** Builds a check's test results from its runners' events, and from the text of those runners that reported none. */
 import type { work } from '../../../../../core/contracts/index.ts';
-import { errorOutsideTests } from '../../../../../core/protocol/runs/runner-errors.ts';
+import { errorOutsideTests } from '../../../../../core/protocol/runs/completion.ts';
 import { loadFailure, readBuildFailures, readLoadFailures } from '../parse/crashes.ts';
 import { countResults, readSections, type Section, shortenName, sum, TESTS_MAX, worstFirst } from '../parse/tests.ts';
 import { plain, relative } from '../parse/text.ts';
