@@ -103,7 +103,15 @@ export async function detectChecks(
       });
       return;
     }
-    if (checks.some((other) => other.command === check.command && other.directory === check.directory)) return;
+    const at = checks.findIndex((other) => other.command === check.command && other.directory === check.directory);
+    if (at >= 0) {
+      // In `next typegen && npm run typecheck`, the type check needs what the script has generated so far.
+      const later = checks.slice(at + 1);
+      const isPrepared = later.some(({ kind, source }) => kind === 'build' && source === check.source);
+      if (isPrepared && config.checks === undefined && later.every(({ kind }) => kind !== 'tests'))
+        checks.push(...checks.splice(at, 1));
+      return;
+    }
     if (checks.length >= CHECKS_MAX) {
       const note = `more than ${CHECKS_MAX} checks: the rest is not run; name the ones that matter under checks: in skein.yaml`;
       if (!notes.includes(note)) notes.push(note);

@@ -216,6 +216,11 @@ describe('scripts under other names', () => {
     expect((await detect(scripts({ test: 'run-p serve t', serve: 'x', t: 'y' }))).run).toEqual(['run-p serve t']);
   });
 
+  it('checks types after the step that generates them', async () => {
+    const { run } = await detect(scripts({ typecheck: 'tsc', test: 'next typegen && npm run typecheck && mocha' }));
+    expect(run).toEqual(['next typegen', 'tsc', 'mocha']);
+  });
+
   it('does not depend on what follows the tests', async () => {
     expect((await detect(scripts({ test: 'tape t', posttest: 'aud --production && report' }))).run).toEqual([
       'tape t',
@@ -239,6 +244,7 @@ describe("CI's build", () => {
     ['pnpm -r build', app],
     ['npx turbo run lint build test --filter=web', app, 'turbo run build --filter=web'],
     ['npx nx affected -t lint,build,test', app, 'nx run-many --target=build'],
+    ['turbo test pack', { 'turbo.json': { tasks: { pack: { dependsOn: ['app:build'] } } } }, 'turbo run app:build'],
     ['go build -v ./...', { 'go.mod': '' }],
     ['cargo build --release', { 'Cargo.toml': '' }],
     ['mvn -B package', { 'pom.xml': '' }, 'mvn -B package --offline -DskipTests'],

@@ -8,7 +8,7 @@
 import { posix } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { splitChain } from '../../../../../shared/agents/split-words.ts';
-import { buildCommand, isBuild, precedesTests } from './ci-builds.ts';
+import { asBuild, buildCommand, precedesTests } from './ci-builds.ts';
 import type { Package } from './packages.ts';
 import { managerScript, taskCommands } from './project-tasks.ts';
 import { checkLabel, pathInDirectory } from './projects.ts';
@@ -88,7 +88,7 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
     const pkg = context.packages.find(({ directory }) => directory === step.directory);
     const script = invokedScript(step.command, pkg);
     if (pkg !== undefined && script !== '') {
-      builds.push(...scriptBuilds(context, step, pkg, script));
+      builds.push(...(await scriptBuilds(context, step, pkg, script)));
       continue;
     }
     const commandWithoutLauncher = withoutLauncher(step.command);
@@ -100,8 +100,9 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
       if (seen.has(key)) continue;
       seen.add(key);
       const wrapped = await wrappedScript(programArgs(command), step.directory, context.tree);
-      if (wrapped?.purpose === 'build' || isBuild(command)) builds.push({ ...step, command });
-      if (wrapped?.purpose !== 'build') await considerCommand(context, { ...step, command }, wrapped);
+      if (wrapped?.purpose === 'build') builds.push({ ...step, command });
+      else await considerCommand(context, { ...step, command }, wrapped);
+      builds.push(...(await asBuild({ ...step, command }, context.tree)));
     }
   }
   for (const step of builds) await considerBuild(context, step);
@@ -180,15 +181,14 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
 }
 
 /** Returns the builds of a step that calls a script: the step itself, or those inside a script such as `ci`. */
-function scriptBuilds(context: DetectionContext, step: Step, pkg: Package, script: string): Step[] {
+async function scriptBuilds(context: DetectionContext, step: Step, pkg: Package, script: string): Promise<Step[]> {
   const isBuildScript = (name: string): boolean => purposeFromName(name) === 'build' || /^(?:compile|bundle)$/.test(name);
   if (isBuildScript(script)) return [step];
   if (context.runs(pkg, script) || NOT_A_CHECK.test(script) || NEEDS_SERVICE.test(script)) return [];
-  return markOrder(
-    expandScript(script, pkg.scripts, pkg.directory).parts.map(({ script: inner, ...part }) =>
-      isBuildScript(inner) ? { ...step, command: step.command.replace(script, inner) } : { ...step, ...part },
-    ),
-  ).filter(({ command }) => isBuild(command));
+  const parts = expandScript(script, pkg.scripts, pkg.directory).parts.map(({ script: inner, ...part }) =>
+    isBuildScript(inner) ? { ...step, command: step.command.replace(script, inner) } : { ...step, ...part },
+  );
+  return (await Promise.all(markOrder(parts).map((part) => asBuild(part, context.tree)))).flat();
 }
 
 // ---- commands of workflows --------------------------------------------------------------------------------------------

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
+import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { type Buildable, entryPoints } from './built-packages.ts';
 import { matchesWorkspaceGlob, pathInDirectory, PACKAGES_MAX } from './projects.ts';
 import { programArgs } from './script.ts';
@@ -32,17 +33,12 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
   const globs: string[] = [];
   const root = await packageAt('', false);
   if (root !== null) {
-    const listed = root.workspaces;
-    globs.push(
-      ...(Array.isArray(listed) ? listed : isRecord(listed) && Array.isArray(listed.packages) ? listed.packages : []).filter(
-        isText,
-      ),
-    );
+    globs.push(...[root.workspaces, table(root.workspaces).packages].flat().filter(isText));
     const pnpm = await tree.readFile('pnpm-workspace.yaml');
     if (pnpm !== null) {
       try {
         const value: unknown = (await import('yaml')).parse(pnpm);
-        if (isRecord(value) && Array.isArray(value.packages)) globs.push(...value.packages.filter(isText));
+        globs.push(...[table(value).packages].flat().filter(isText));
       } catch {
         notes.push('pnpm-workspace.yaml is not readable as YAML: its packages are not checked');
       }
@@ -81,12 +77,8 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
     try {
       const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
       if (!isRecord(value)) throw new Error('not an object');
-      const scripts = isRecord(value.scripts)
-        ? Object.fromEntries(Object.entries(value.scripts).filter((row): row is [string, string] => isText(row[1])))
-        : {};
-      const needsInstall = [value.dependencies, value.devDependencies].some(
-        (names) => isRecord(names) && Object.keys(names).length > 0,
-      );
+      const scripts = readScripts(value);
+      const needsInstall = [value.dependencies, value.devDependencies].some((names) => Object.keys(table(names)).length > 0);
       const packageManager = isText(value.packageManager) ? value.packageManager : '';
       const needs = [value.dependencies, value.devDependencies, value.peerDependencies].filter(isRecord).flatMap(Object.keys);
       const identity = { directory, name: isText(value.name) ? value.name : '', entries: entryPoints(value), needs };
@@ -96,6 +88,10 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
       return null;
     }
   }
+}
+
+export function readScripts({ scripts }: Table): Record<string, string> {
+  return Object.fromEntries(Object.entries(table(scripts)).filter((row): row is [string, string] => isText(row[1])));
 }
 
 const NAMED_MANAGER = /^(npm|pnpm|yarn|bun)@([^+\s]+)/;

@@ -1,4 +1,6 @@
 /** Locates the projects among a repository's files, and builds the paths and names used for their checks. */
+import { posix } from 'node:path';
+import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 
 /** Packages beyond this number are not checked individually. */
 export const PACKAGES_MAX = 64;
@@ -40,6 +42,21 @@ export function goModules(files: ReadonlySet<string>): string[] {
 
 export const pathInDirectory = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);
 export const checkLabel = (directory: string, name: string): string => (directory === '' ? name : `${directory}: ${name}`);
+
+/** Joins two paths into a repository-relative one. Returns null if the result is outside the repository. */
+export function joinInside(base: string, to: string): string | null {
+  const path = posix.join('.', base, to, '.');
+  return isWithin(path, '..') ? null : path.replace(/^\.$/, '');
+}
+
+/** Parses a JSON file that may have comment lines. An invalid one counts as empty, since the tools that read it will report it. */
+export function readJson(text: string | null): Table {
+  try {
+    return table(JSON.parse((text ?? '').replaceAll(/^[ \t]*\/\/.*/gm, '').trim()));
+  } catch {
+    return {};
+  }
+}
 
 /** Whether `path` is `directory` or lies below it. */
 export const isWithin = (path: string, directory: string): boolean =>

@@ -109,6 +109,7 @@ describe('a command that ends', () => {
     ["TZ='UTC' node --test --watch", "TZ='UTC' node --test"],
     ['NODE_OPTIONS="--a --b" jest --watch', 'NODE_OPTIONS="--a --b" jest --verbose'],
     ['A=b\\ c B="\\"d e" ava -w', 'A=b\\ c B="\\"d e" ava'],
+    ['turbo run test -- --run', 'turbo run test --continue -- --run'],
     ['ava --watch', 'ava'],
     ['node --watch --test', 'node --test'],
     ['karma start', 'karma start --single-run'],

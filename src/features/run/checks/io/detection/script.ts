@@ -4,6 +4,7 @@
  * substitutions, redirections or unclosed quotes is left whole.
  */
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
+import { joinInside } from './projects.ts';
 
 export { splitChain };
 
@@ -99,8 +100,8 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     for (const part of split.flatMap((each) => expandPatterns(each, callStack))) {
       const cdMatch = /^cd\s+(["']?)([\w@./-]+)\1$/.exec(part);
       if (cdMatch !== null) {
-        const next = join(cwd, cdMatch[2]!);
-        if (next === null) return whole;
+        const next = joinInside(cwd, cdMatch[2]!);
+        if (next === null || cdMatch[2]!.startsWith('/')) return whole;
         cwd = next;
         continue;
       }
@@ -163,17 +164,8 @@ function matchesScript(pattern: string, script: string): boolean {
   return script.startsWith(stem) && (pattern.endsWith('**') || !script.slice(stem.length).includes(':'));
 }
 
-/** Joins repository-relative directories. Returns null if the result is outside the repository. */
-function join(base: string, to: string): string | null {
-  if (to.startsWith('/')) return null;
-  const path = base === '' ? [] : base.split('/');
-  for (const step of to.split('/')) {
-    if (step === '' || step === '.') continue;
-    if (step !== '..') path.push(step);
-    else if (path.pop() === undefined) return null;
-  }
-  return path.join('/');
-}
+const SERVERS =
+  /^(?:nodemon|(?:webpack-dev|http|live)-server|ng serve|(?:vite|next|webpack|rollup) (?:serve|dev|start|watch|preview))(?: |$)|^vite(?: -|$)/;
 
 /**
  * Rewrites a command so that it exits instead of watching and, if `nameTests` is set, prints test names. Returns null for a
@@ -185,12 +177,17 @@ export function toOneShotCommand(
 ): { readonly command: string; readonly note: string } | null {
   if (splitChain(command)?.length !== 1) return { command, note: '' };
   const [name = '', ...rest] = programArgs(command);
-  const without = (pattern: RegExp): string => command.replaceAll(pattern, '$1').trim();
+  if (SERVERS.test([name, ...rest].join(' '))) return null;
+  const without = (pattern: RegExp): string =>
+    command
+      .replaceAll(pattern, '$1')
+      .trim()
+      .replaceAll(/\s{2,}/g, ' ');
   let rewritten = command;
   switch (name) {
     case 'vitest': {
       const subcommand = rest[0] ?? '';
-      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g);
       if (subcommand === 'watch' || subcommand === 'dev')
         rewritten = rewritten.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
       else if (!/^(?:run|bench|list|related|init)$/.test(subcommand) && !rest.includes('--run'))
@@ -199,17 +196,11 @@ export function toOneShotCommand(
       break;
     }
     case 'jest':
-      rewritten = without(/(\s)--watch(?:All)?(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)--watch(?:All)?(?=\s|$)/g);
       if (nameTests && !/--verbose|--reporters/.test(rewritten)) rewritten = `${rewritten} --verbose`;
       break;
-    case 'tsc':
-    case 'vue-tsc':
-    case 'ava':
-    case 'mocha':
-      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
-      break;
     case 'node':
-      rewritten = without(/(\s)--watch(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)--watch(?=\s|$)/g);
       break;
     case 'pnpm':
       // By default pnpm stops at the first failing package, which would hide the tests of later ones.
@@ -220,28 +211,18 @@ export function toOneShotCommand(
       )
         rewritten = command.replace(/\bpnpm\b/, 'pnpm --no-bail');
       break;
+    case 'turbo':
+      // So does Turborepo. What follows ` -- ` belongs to the tasks.
+      if (/\stest\b/.test(command) && !command.includes('--continue')) rewritten = command.replace(/(?= -- )|$/, ' --continue');
+      break;
     case 'karma':
       if (rest[0] === 'start' && !/--single-run/.test(command)) rewritten = `${command} --single-run`;
       break;
     case 'ng':
-      if (rest[0] === 'serve') return null;
       if (rest[0] === 'test' && !/--watch/.test(command)) rewritten = `${command} --watch=false`;
       break;
-    case 'nodemon':
-    case 'webpack-dev-server':
-    case 'http-server':
-    case 'live-server':
-      return null;
-    case 'vite':
-    case 'next':
-    case 'webpack':
-    case 'rollup':
-      if (/^(?:serve|dev|start|watch|preview)$/.test(rest[0] ?? (name === 'vite' ? 'dev' : ''))) return null;
-      if (name === 'vite' && (rest[0] ?? '-').startsWith('-')) return null;
-      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
-      break;
     default:
-      break;
+      if (/^(?:(?:vue-)?tsc|ava|mocha|vite|next|webpack|rollup)$/.test(name)) rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g);
   }
   const isSame = rewritten.replace(/ --(?:reporter=)?verbose$/, '') === command;
   return { command: rewritten, note: isSame ? '' : `\`${command}\` is run as \`${rewritten}\`` };

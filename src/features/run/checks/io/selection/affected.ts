@@ -8,6 +8,8 @@
  */
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { table } from '../../../../../shared/workspace/environment/install/files.ts';
+import { joinInside, readJson } from '../detection/projects.ts';
 import { type Import, scanImports } from './imports.ts';
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 
@@ -78,18 +80,14 @@ async function readPackages(paths: readonly string[], read: (path: string) => Pr
   const found: Package[] = [];
   for (const path of paths) {
     if (!/(?:^|\/)package\.json$/.test(path) || path.includes('node_modules/')) continue;
-    try {
-      const value = JSON.parse((await read(path)) ?? '{}') as Record<string, unknown>;
-      found.push({
-        directory: path.slice(0, Math.max(0, path.length - '/package.json'.length)),
-        name: typeof value.name === 'string' ? value.name : '',
-        main: typeof value.main === 'string' ? value.main : 'index.js',
-        imports: isRecord(value.imports) ? value.imports : {},
-        exports: value.exports ?? null,
-      });
-    } catch {
-      // Ignore an invalid manifest, which is probably a test fixture.
-    }
+    const value = readJson(await read(path));
+    found.push({
+      directory: path.slice(0, Math.max(0, path.length - '/package.json'.length)),
+      name: typeof value.name === 'string' ? value.name : '',
+      main: typeof value.main === 'string' ? value.main : 'index.js',
+      imports: table(value.imports),
+      exports: value.exports ?? null,
+    });
   }
   return found.toSorted((a, b) => b.directory.length - a.directory.length);
 }
@@ -121,7 +119,7 @@ function resolve(
 ): readonly string[] | null {
   const ownPackage = packages.find((one) => one.directory === '' || from.startsWith(`${one.directory}/`));
   if (/^\.{1,2}(?:\/|$)/.test(specifier)) {
-    const target = join(parentDirectory(from), specifier);
+    const target = joinInside(parentDirectory(from), specifier);
     if (target === null) return [];
     const file = fileAt(target);
     // If the file is missing and has a non-code extension, it is an asset and not a module. Any other missing file may be
@@ -135,13 +133,11 @@ function resolve(
   if (target === undefined) return [];
   const rest = `.${specifier.slice(name.length)}`;
   if (target.exports !== null) {
-    const map =
-      isRecord(target.exports) && Object.keys(target.exports).some((key) => key.startsWith('.'))
-        ? target.exports
-        : { '.': target.exports };
+    const subpaths = table(target.exports);
+    const map = Object.keys(subpaths).some((key) => key.startsWith('.')) ? subpaths : { '.': target.exports };
     return resolveMapped(map, rest, target);
   }
-  const file = fileAt(join(target.directory, rest === '.' ? target.main : rest) ?? '');
+  const file = fileAt(joinInside(target.directory, rest === '.' ? target.main : rest) ?? '');
   return file === null ? null : [file];
 
   // Returns the tracked file that an import of `path` loads. It tries the suffixes, then the TypeScript source of a `.js` name,
@@ -151,8 +147,8 @@ function resolve(
     const source = path.replace(/\.([cm]?)js(x?)$/, '.$1ts$2');
     if (source !== path) for (const one of [source, source.replace(/\.ts$/, '.tsx')]) if (tracked.has(one)) return one;
     const packageAtPath = packages.find((one) => one.directory === path);
-    const main = packageAtPath === undefined ? path : join(path, packageAtPath.main);
-    return main === null || main === path ? null : (fileAt(main) ?? fileAt(join(path, 'index.js') ?? ''));
+    const main = packageAtPath === undefined ? path : joinInside(path, packageAtPath.main);
+    return main === null || main === path ? null : (fileAt(main) ?? fileAt(joinInside(path, 'index.js') ?? ''));
   }
 
   /**
@@ -170,7 +166,9 @@ function resolve(
         wildcard = key.slice(before.length, key.length - after.length);
         value = declaredTarget;
       }
-    const files = allStrings(value).flatMap((one) => fileAt(join(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? []);
+    const files = allStrings(value).flatMap(
+      (one) => fileAt(joinInside(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? [],
+    );
     return files.length === 0 ? null : [...new Set(files)];
   }
 }
@@ -180,20 +178,7 @@ function allStrings(value: unknown): string[] {
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(allStrings) : [];
 }
 
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const parentDirectory = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
-
-/** Joins two paths into a repository-relative one. Returns null if the result is outside the repository. */
-function join(base: string, to: string): string | null {
-  const steps = base === '' ? [] : base.split('/');
-  for (const step of to.split('/')) {
-    if (step === '' || step === '.') continue;
-    if (step !== '..') steps.push(step);
-    else if (steps.pop() === undefined) return null;
-  }
-  return steps.join('/');
-}
 
 // ---- tests of a change --------------------------------------------------------------------------------------------------
 

@@ -3,7 +3,8 @@ import { posix } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
 import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
-import { pathInDirectory } from '../detection/projects.ts';
+import { readScripts } from '../detection/packages.ts';
+import { pathInDirectory, readJson } from '../detection/projects.ts';
 import { expandScript, toOneShotCommand } from '../detection/script.ts';
 import type { Tree } from '../detection/tree.ts';
 
@@ -25,8 +26,8 @@ export async function withRunnerCommand(
   const files = await readTree(io, repository, tree);
   const directory = member === undefined ? check.directory : await findMember(files, member);
   if (directory === null) return check;
-  const manifest = readManifest(await files.readFile(pathInDirectory(directory, 'package.json')));
-  const { parts, notes } = expandScript(script, manifest.scripts, directory);
+  const manifest = readJson(await files.readFile(pathInDirectory(directory, 'package.json')));
+  const { parts, notes } = expandScript(script, readScripts(manifest), directory);
   const [only] = parts;
   if (parts.length !== 1 || notes.length > 0 || only!.directory !== directory) return check;
   // Vitest takes `run` from anywhere among its arguments, but is only recognised with it in front.
@@ -39,20 +40,8 @@ async function findMember(tree: Tree, member: string): Promise<string | null> {
   const found: string[] = [];
   const suffix = `/${member.slice(member.lastIndexOf('/') + 1)}/package.json`;
   for (const file of tree.treeFiles.filter((path) => `/${path}`.endsWith(suffix))) {
-    const { name } = readManifest(await tree.readFile(file));
-    if (name === member || name.endsWith(`/${member}`)) found.push(posix.dirname(file));
+    const { name } = readJson(await tree.readFile(file));
+    if (typeof name === 'string' && `/${name}`.endsWith(`/${member}`)) found.push(posix.dirname(file));
   }
   return found.length === 1 ? found[0]! : null;
-}
-
-function readManifest(text: string | null): { name: string; scripts: Record<string, string> } {
-  try {
-    const { name, scripts = {} } = JSON.parse(text ?? '{}') as { name?: unknown; scripts?: Record<string, unknown> };
-    const lines = Object.entries(scripts).flatMap(([script, line]) =>
-      typeof line === 'string' ? [[script, line] as const] : [],
-    );
-    return { name: typeof name === 'string' ? name : '', scripts: Object.fromEntries(lines) };
-  } catch {
-    return { name: '', scripts: {} };
-  }
 }
