@@ -131,7 +131,10 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
         ? /^\/\^([\w:-]+)(?:\.[*+]\$?)?\/$/.exec(rest[1]!)?.[1]
         : undefined;
     const patterns = /^(?:run-[sp]|npm-run-all2?)$/.test(tool)
-      ? rest.filter((word) => !/^(?:-[spcln]|--(?:serial|sequential|parallel|silent))$/.test(word))
+      ? rest.filter(
+          (word) =>
+            !/^(?:-[spcln]|--(?:serial|sequential|parallel|silent|continue-on-error|print-\w+|aggregate-output))$/.test(word),
+        )
       : [];
     const groups =
       prefix === undefined
