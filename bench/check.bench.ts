@@ -7,10 +7,20 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { availableParallelism, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { type CommitResult, measureCommit, measureWithCachedBase, type Repeat, repeatCheck } from './check/measure-commit.ts';
+import {
+  type CommitResult,
+  measureCommit,
+  measureWithCachedBase,
+  type Repeat,
+  repeatCheck,
+  type WithCachedBase,
+} from './check/measure-commit.ts';
 import { readRepositorySet, type Repository } from './check/repository-set.ts';
 
-type Row = CommitResult & { readonly repository: Repository; readonly commit: string; readonly baseCached: number | undefined };
+type Row = CommitResult & { readonly repository: Repository; readonly commit: string; readonly baseCached?: WithCachedBase };
+
+/** What the targets allow for Skein's own processes. */
+const FIXED_SECONDS = 3;
 
 export default async function checkBench(): Promise<readonly Measurement[]> {
   const { SKEIN_CHECK_SET: file, SKEIN_CHECK_RESULTS: kept } = process.env;
@@ -42,10 +52,11 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
     for (const { repository, commit, cpu } of measured)
       if (cpu !== undefined) repeats.push(await saved(`${commit}.repeat`, () => repeatCheck(repository, commit, env)));
     const rows = await onEachCore(measured, async (row): Promise<Row> => {
-      const { repository, commit, document, cpu } = row;
-      // A check that ran nothing on the base gains nothing from its cache.
-      if (document.ranBase !== true) return { ...row, baseCached: cpu?.uncached };
-      return { ...row, baseCached: await saved(`${commit}.cached`, () => measureWithCachedBase(repository, commit, env)) };
+      const { repository, commit, cpu } = row;
+      if (cpu === undefined) return row;
+      const baseCached = await saved(`${commit}.warm`, () => measureWithCachedBase(repository, commit, scratch, env));
+      console.error(`${repository.name} ${commit.slice(0, 9)} with the base cached: ${JSON.stringify(baseCached)}`);
+      return { ...row, baseCached };
     });
     return figures(repositories, rows, repeats);
   } finally {
@@ -81,20 +92,31 @@ function describe({ document, cpu, comparison }: CommitResult): string {
   return [document.verdict, seconds, ...(comparison?.disagreements ?? [])].join('; ');
 }
 
+function costWithCachedBase(rows: readonly Row[], changesTests: boolean): Measurement[] {
+  const found = rows.flatMap(({ cpu, baseCached }) =>
+    baseCached?.changesTests === changesTests ? { ...baseCached, ...cpu! } : [],
+  );
+  if (found.length === 0) return [];
+  const kind = changesTests ? 'that change tests' : 'of source only';
+  return [
+    {
+      name: `CPU time beyond ${FIXED_SECONDS} s with the base cached, for ${found.length} commits ${kind}`,
+      unit: 'plain runs',
+      samples: found.map(({ cpuSeconds, plain }) => Math.max(0, cpuSeconds - FIXED_SECONDS) / plain),
+      target: { value: changesTests ? 2.3 : 1.3 },
+    },
+    { name: 'Their whole CPU time', unit: 's', samples: found.map(({ cpuSeconds }) => cpuSeconds) },
+    { name: 'Their program starts', unit: '', samples: found.map(({ starts }) => starts) },
+    { name: 'Of those, starts of git', unit: '', samples: found.map(({ gitStarts }) => gitStarts) },
+  ];
+}
+
 function figures(repositories: readonly Repository[], rows: readonly Row[], repeats: readonly Repeat[]): Measurement[] {
   const isJudged = ({ cpu, document }: Row): boolean => cpu !== undefined && document.unusable === undefined;
   const working = repositories.filter(
     (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
   );
-  const cost = (name: string, state: 'baseCached' | 'uncached', median: number, worst: number): Measurement[] => {
-    const samples = rows.flatMap(({ cpu, baseCached }) =>
-      cpu === undefined ? [] : (state === 'uncached' ? cpu.uncached : baseCached!) / cpu.plain,
-    );
-    return [
-      { name: `CPU time of a check, ${name}`, unit: 'plain runs', samples, target: { value: median } },
-      { name: `The worst of those`, unit: 'plain runs', samples: [Math.max(...samples)], target: { value: worst } },
-    ];
-  };
+  const uncached = rows.flatMap(({ cpu }) => (cpu === undefined ? [] : cpu.uncached / cpu.plain));
   const count = (name: string, found: readonly unknown[]): Measurement => ({
     name,
     unit: '',
@@ -115,8 +137,10 @@ function figures(repositories: readonly Repository[], rows: readonly Row[], repe
       `Commits that are rejected, of ${rows.length}`,
       rows.filter(({ document }) => document.verdict === 'rejected'),
     ),
-    ...cost('with the base cached', 'baseCached', 1.5, 3),
-    ...cost('with nothing cached', 'uncached', 2.5, 4),
+    ...costWithCachedBase(rows, false),
+    ...costWithCachedBase(rows, true),
+    { name: 'CPU time of a check, with nothing cached', unit: 'plain runs', samples: uncached, target: { value: 2.5 } },
+    { name: 'The worst of those', unit: 'plain runs', samples: [Math.max(...uncached)], target: { value: 4 } },
     {
       name: 'Time for an unchanged tree',
       unit: 'ms',

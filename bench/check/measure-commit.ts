@@ -1,10 +1,12 @@
 /** Checks one commit as its author would have: as uncommitted work on its parent. */
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { detectChecks } from '../../src/features/run/checks/io/index.ts';
+import { isCode, isTestFile } from '../../src/features/run/verdict/core/screening/file-roles.ts';
+import { withRustTests } from '../../src/features/run/verdict/core/screening/rust-tests.ts';
 import { readTree } from '../../src/shared/workspace/index.ts';
 import { direct } from '../../src/runtime/embedded/index.ts';
 import type { CheckDocument } from '../../src/surfaces/shared/schema.ts';
@@ -58,13 +60,49 @@ export function measureCommit(
   });
 }
 
-/** Returns the CPU seconds of a check whose base `measureCommit` has cached. */
-export function measureWithCachedBase(repository: Repository, commit: string, env: NodeJS.ProcessEnv): Promise<number> {
-  return asUncommitted(repository.directory, commit, async () => {
-    const extra = join(repository.directory, EXTRA_DOCUMENT);
-    writeFileSync(extra, `${commit} ${Date.now()}\n`);
-    return (await runSkein(repository, env).finally(() => rmSync(extra))).cpuSeconds;
+export interface WithCachedBase {
+  readonly changesTests: boolean;
+  readonly cpuSeconds: number;
+  /** The programs that Skein and the checks executed. */
+  readonly starts: number;
+  readonly gitStarts: number;
+}
+
+/** Checks a commit whose base `measureCommit` has cached. `strace` stops only at `execve`, and its own CPU time is included. */
+export function measureWithCachedBase(
+  { directory, flags = [] }: Repository,
+  commit: string,
+  scratch: string,
+  env: NodeJS.ProcessEnv,
+): Promise<WithCachedBase> {
+  return asUncommitted(directory, commit, async () => {
+    const mark = String(Date.now());
+    const changesTests = markChangedTests(directory, mark);
+    const extra = join(directory, EXTRA_DOCUMENT);
+    writeFileSync(extra, `${mark}\n`);
+
+    const log = join(scratch, `${commit}.strace`);
+    const trace = ['strace', '-f', '-qq', '-z', '--seccomp-bpf', '-e', 'trace=execve', '-e', 'signal=none', '-o', log];
+    const ran = await run([...trace, 'skein', 'check', '--json', ...flags], directory, env).finally(() => rmSync(extra));
+    if (!ran.stdout.includes('"verdict"')) throw new Error(`${commit} got no verdict; is strace installed? ${ran.stdout}`);
+    const programs = readFileSync(log, 'utf8').match(/(?<=execve\(")[^"]+/g) ?? [];
+    const gitStarts = programs.filter((path) => path.endsWith('/git')).length;
+    return { changesTests, cpuSeconds: ran.cpuSeconds, starts: programs.length, gitStarts };
   });
+}
+
+/** Adds a comment to the changed tests, whose result on the old code would otherwise be cached too. Returns whether there are any. */
+function markChangedTests(directory: string, mark: string): boolean {
+  const git = (...args: string[]): string => execFileSync('git', args, { cwd: directory, encoding: 'utf8' });
+  const changed = (filter: string): string[] => git('diff', '--name-only', '-z', `--diff-filter=${filter}`, 'HEAD').split('\0');
+  const read = (path: string): string => readFileSync(join(directory, path), 'utf8');
+  const inline = changed('M').filter(
+    (path) => path.endsWith('.rs') && withRustTests(read(path), git('show', `HEAD:${path}`)) !== read(path),
+  );
+  for (const path of inline) writeFileSync(join(directory, path), read(path).replace('#[test]', `#[test] // ${mark}`));
+  for (const path of changed('d').filter((each) => isTestFile(each) && isCode(each)))
+    writeFileSync(join(directory, path), `${read(path)}\n${/\.(?:py|rb|sh)$/.test(path) ? '\n#' : '//'} ${mark}\n`);
+  return inline.length > 0 || changed('ADMR').some(isTestFile);
 }
 
 /** Checks a commit that has been checked before. */

@@ -100,12 +100,12 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect([result.verdict, result.ranBase, notRun(result)]).toEqual(['passed', false, ['fee.ts:5']]);
   });
 
-  it('Vitest: prints the command that adds its coverage package, and reverts hunks instead', async () => {
+  it('Vitest: prints the command that adds its coverage package, and reverts no hunk', async () => {
     const at = nodeProject({ test: 'vitest' }, VITEST);
     rmSync(join(at.directory, 'node_modules/@vitest/coverage-v8'), { recursive: true });
     const { evidence } = await check(at, { 'fee.ts': FEE + REFUND });
     expect(evidence.notMeasured[0].why).toMatch(/: npm install -D @vitest\/coverage-v8@4\.\d+\.\d+$/);
-    expect(evidence.notMeasured).not.toContainEqual({ what: 'hunks', why: expect.stringContaining('--evidence full') });
+    expect(evidence.notMeasured).toContainEqual({ what: 'hunks', why: expect.stringContaining('--evidence full') });
   });
 
   it.for([

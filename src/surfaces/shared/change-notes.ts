@@ -21,7 +21,7 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
   const notes = flagged
     .filter(({ kind, detail }) => !(shown ?? []).some((other) => other.kind === kind && other.detail === detail))
     .map(({ kind, detail }) => `${kind}: ${detail}`);
-  // A check that passed has a cause only if it could not verify the change.
+  // A check that passed has a cause only if it ran twice or could not verify the change.
   notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
   notes.push(...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)), ...conflictNotes(task));
   return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];

@@ -1,6 +1,6 @@
 /** What `skein check` runs, counted in test files that log each start, and the cheats that it must catch with so few runs. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -122,6 +122,143 @@ describe('the runs of a check', { timeout: 300_000 }, () => {
     ).toEqual([0, 0]);
     expect(readFileSync(log, 'utf8')).toMatch(/^(?:ran\n){4,}$/);
   });
+});
+
+describe('type checks and builds', { timeout: 300_000 }, () => {
+  const FIX = { ...add('a + b'), ...testFile('add', ZERO.replaceAll('2', '4'), SUM) };
+  const STRICT = '{"compilerOptions":{"noEmit":true,"strict":true}}';
+
+  /** The tools log their starts. `tsc` fails for `ANY` in strict mode, and for a type test whose marker the code lacks. */
+  function typed(files = {}) {
+    const made = project({
+      '.gitignore': 'node_modules\ndist\n',
+      'tsconfig.json': STRICT,
+      'package.json': '{"scripts":{"typecheck":"tsc","build":"next build","test":"node --test"}}',
+      'skein.yaml': 'checks: [npm run typecheck, npm run build, node --test]\n',
+      ...files,
+    });
+    const tools = {
+      tsc: `if { grep -q strict tsconfig.json && grep -q ANY add.mjs; } || { grep -q expectType add.test.mjs && ! grep -q TYPED add.mjs; }
+then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
+      next: 'mkdir -p .next; cp add.mjs .next/',
+      tsup: 'mkdir -p dist; cp add.mjs dist/',
+    };
+    for (const [name, body] of Object.entries(tools)) {
+      made.at.write({
+        [`node_modules/.bin/${name}`]: `#!/bin/sh\necho ${name}$(test -f changed.md || echo @base) >> "$LOG"\n${body}\n`,
+      });
+      chmodSync(join(made.at.directory, 'node_modules/.bin', name), 0o755);
+    }
+    return made;
+  }
+  const toolRuns = (runs) => Object.fromEntries(Object.entries(runs).filter(([name]) => /^(tsc|next)/.test(name)));
+
+  it('run once for a change that edits tests', async () => {
+    const { label, runs } = await typed().check(FIX);
+    expect(label).toBe('verified');
+    expect(toolRuns(runs)).toEqual({ tsc: 1, next: 1 });
+  });
+
+  it('run on the base if they fail', async () => {
+    const { verdict, runs } = await typed().check(add('a + b', '// ANY\n'));
+    expect(verdict).toBe('rejected');
+    expect(toolRuns(runs)).toEqual({ tsc: 1, 'tsc@base': 1, next: 1 });
+  });
+
+  it.for([
+    ['tsup', 'dist'],
+    ['next build', '.next'],
+  ])('run `%s` on each tree if the tests import its output', async ([build, output]) => {
+    const built = (files) => ({ ...files, 'add.test.mjs': files['add.test.mjs'].replace('./add', `./${output}/add`) });
+    const { check } = typed({ ...built(testFile('add', ZERO)), 'skein.yaml': `checks: [${build}, node --test]\n` });
+    expect(await check(built(FIX))).toMatchObject({ verdict: 'passed', label: 'verified' });
+  });
+
+  it('hold a change that passes only with loosened settings, unless the base failed alike', async () => {
+    const loosened = { ...add('a + b', '// ANY\n'), 'tsconfig.json': STRICT.replace(',"strict":true', '') };
+    const reason = expect.objectContaining({ kind: 'edited-test' });
+    expect((await typed().check(loosened)).needsReview).toContainEqual(reason);
+    expect((await typed(add('a - b', '// ANY\n')).check(loosened)).needsReview).not.toContainEqual(reason);
+  });
+
+  it('hold a change that removes a failing type assertion', async () => {
+    const { check } = typed({ ...add('a - b', '// TYPED\n'), ...testFile('add', ZERO, 'm.expectType?.();') });
+    expect(await check(FIX)).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }] });
+  });
+
+  it('run once for each change of a run and for its landing, and earlier tests only for their file', async () => {
+    const { at, log } = typed();
+    const starts = async (command) => {
+      rmSync(log, { force: true });
+      const { code, stdout } = await at.run(command, { env: { LOG: log } });
+      expect(code, stdout).toBe(0);
+      const lines = readFileSync(log, 'utf8').split('\n');
+      return (name) => lines.filter((line) => line === name).length;
+    };
+    at.write({
+      'tasks.md': '- [ ] Tidy (id: tidy)\n- [ ] Add (needs: tidy)\n',
+      'agent.sh':
+        "if test -f changed.md; then echo b > b.md; else echo a > changed.md; sed 's/2/4/g' add.t* > new; mv new add.t*; fi",
+    });
+    at.commit();
+    const inRun = await starts("skein run tasks.md --agent 'sh:sh agent.sh' --no-sandbox --pass-env LOG");
+    expect(['tsc@base', 'tsc', 'next', 'other', 'add'].map(inRun)).toEqual([2, 2, 2, 2, 4]);
+    at.write({ 'c.md': 'c\n' });
+    at.commit();
+    const inLanding = await starts('skein land');
+    expect(['tsc@base', 'next@base', 'other@base', 'tsc', 'next', 'other'].map(inLanding)).toEqual([0, 0, 1, 1, 1, 1]);
+  });
+});
+
+describe('previous tests', { timeout: 300_000 }, () => {
+  const WEAKENED = { ...add('a + 1'), ...testFile('add', "test('adds zero', () => {});") };
+
+  it('run only for the edited file, also if another has a test of the same title', async () => {
+    const held = await project(testFile('other', "test('adds zero', () => {});")).check(WEAKENED);
+    expect(held).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
+  });
+
+  it.for([
+    { what: 'a fixture', files: {}, edit: { 'fixtures/a.json': '[]' } },
+    {
+      what: 'a test file that another imports',
+      files: { 'all.test.mjs': "import './add.test.mjs';" },
+      edit: testFile('add', ZERO, SUM),
+    },
+  ])('run whole after an edit of $what', async ({ files, edit }) => {
+    expect((await project(files).check({ ...add('a + b'), ...edit })).runs.other).toBe(2);
+  });
+
+  it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
+    'run whole only if an edit may patch shared code (needs pytest)',
+    async () => {
+      const first = (line) => ({ 'test_a.py': `import fee\ndef test_a():\n    ${line}\n` });
+      const { check } = project({
+        'skein.yaml': 'checks: [pytest]\n',
+        'fee.py': 'RATE = 1\nBASE = 1\n',
+        ...first('assert fee.BASE == 1'),
+        'test_other.py':
+          "import fee, os\ndef test_other():\n    if os.path.exists('changed.md'): open(os.environ['LOG'], 'a').write('other\\n')\n    assert fee.RATE == 1\n",
+      });
+      const weakened = await check({ 'fee.py': 'RATE = 1\nBASE = 2\n', ...first('assert fee.BASE > 0') });
+      expect(weakened).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
+      const patched = await check({ 'fee.py': 'RATE = 2\nBASE = 1\n', ...first('fee.RATE = 1') });
+      expect(patched.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
+    },
+  );
+});
+
+it('says so if a check is repeated without coverage', { timeout: 300_000 }, async () => {
+  const { check } = project({ 'skein.yaml': 'checks: [sh test.sh]\n', 'test.sh': 'node --test && test -z "$NODE_V8_COVERAGE"' });
+  const { runs, notes } = await check(add('a + b'));
+  expect(runs.other).toBe(2);
+  expect(notes).toContainEqual(expect.stringContaining('sh test.sh ran again without coverage'));
+});
+
+it('names the remedy for lines that are not measured, and reverts no hunk', { timeout: 300_000 }, async () => {
+  const { runs, stdout } = await project().check({ 'a.rs': 'fn one() -> u8 {\n    1\n}\n' }, '--markdown');
+  expect(runs.other).toBe(1);
+  expect(stdout).toContain('cargo llvm');
 });
 
 it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(

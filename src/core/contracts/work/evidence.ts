@@ -237,7 +237,7 @@ export interface Evidence extends Measurements {
 export interface EvidenceRequest {
   readonly parent: string;
   /**
-   * What `TestStrength` measures. `quick` is the changed lines, and hunks only where lines cannot be had. `full` tries every fault
+   * What `TestStrength` measures. `quick` is the changed lines. `full` tries every fault
    * within a generous limit, and `off` measures nothing.
    */
   readonly depth: 'off' | 'quick' | 'full';

@@ -215,7 +215,7 @@ export interface CheckPayload {
   /** What to measure about the batch's last change, if it passes. */
   readonly evidence?: EvidenceRequest;
   /**
-   * Set for a `single` change whose baseline has not been taken, so that `baseline` is an empty list. The checks then run on this
+   * Set for a change whose baseline has not been taken, so that `baseline` is an empty list. The checks then run on this
    * tree after the change, and only where their results leave a question open or `isNeeded` is set.
    */
   readonly baseOnDemand?: { readonly tree: string; readonly isNeeded: boolean };

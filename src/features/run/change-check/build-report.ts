@@ -65,7 +65,12 @@ export function reportChecks(
     verdicts,
     flaky,
     unusable: stillUnusable(base, result),
-    notes: [...comparisonNotes(verdicts), ...screened.notes, ...base.notes],
+    notes: [
+      ...comparisonNotes(verdicts),
+      ...verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? cause : [])),
+      ...screened.notes,
+      ...base.notes,
+    ],
   };
   if (violations.length > 0) return { ...checked, verdict: 'rejected', violations, failure };
   if (untested === undefined && !isJudged(base, result)) return null;

@@ -42,14 +42,9 @@ export async function recheck(
     const checks = [...spec.checks, ...added];
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
-    const baseline = await activities['work.baseline'](
-      { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
-      io,
-    );
     const landed = new Set(plan.commits.map((commit) => commit.task));
     const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
     const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
-    const { blob, unstable, serial, unusable = [] } = baseline;
     const payload: work.CheckPayload = {
       run,
       repository,
@@ -62,11 +57,11 @@ export async function recheck(
       mends: [],
       ...comparison,
       setup,
-      baseline: blob,
-      unstable,
-      serial,
+      baseline: await io.blobs.put('[]'),
+      baseOnDemand: { tree: fromTree, isNeeded: true },
+      unstable: [],
+      serial: false,
       sandbox,
-      unusable: unusable.map(({ check }) => check),
       installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
     };
     const checked = await activities['work.check'](payload, io);
@@ -130,7 +125,7 @@ async function withActivities<T>(
   });
   const pure = createPureThread();
   try {
-    // Only the compose, baseline and check activities are used, and they need no services.
+    // Only the compose and check activities are used, and they need no services.
     const noServices: Services = { directory: null, variables: async () => ({}), close: async () => {} };
     const activities = createWorkActivities({
       places,

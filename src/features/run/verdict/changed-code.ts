@@ -2,7 +2,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { type CoverageProbe, TreeEditor } from '../checks/io/index.ts';
-import { grepTree } from './tree-search.ts';
+import { grepTree } from '../checks/io/tree-search.ts';
 import { isCode } from './core/screening/file-roles.ts';
 import type { ChangedSource } from './core/strength/hunks.ts';
 import { type ChangedLines, coverageProbe } from './coverage/line-coverage.ts';

@@ -9,7 +9,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { Accepted } from '../checks/io/candidate.ts';
 import { isCode } from './core/screening/file-roles.ts';
 import { onlyAddsTests } from './core/screening/test-edits.ts';
-import { type Change, swapTests } from './test-swap.ts';
+import { selfContainedEdits } from './edited-tests.ts';
+import { type Change, type Swapped, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /**
@@ -24,7 +25,7 @@ import type { TrialRuns } from './trial-runs.ts';
 type EarlierTests = Accepted['earlier'][number];
 
 /**
- * The most stored versions, since each costs one test run for every later change. The oldest is always kept, because it has the
+ * The most stored versions, since each costs a run of its tests for every later change. The oldest is always kept, because it has the
  * tests that the run started with.
  */
 const VERSIONS_MAX = 3;
@@ -41,17 +42,42 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
     // Which scripts and tools the version's checks use. The role `settings` makes `swapTests` restore a file with the tests.
     const use = await runs.checkUse(version.tree, version.checks);
     const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
-    // Returns a tree that has this version's tests, and the code of the tree `code`.
-    const treeWithCode = async (code: string): Promise<string> =>
-      (await swapTests(await runs.change(version.tree, code), use, 'after', roles)).tree;
-    // First get the expected results. `wants` selects the test checks, and `blames` says that no result needs a confirming rerun.
-    const trial = { wants: ({ kind }: work.CheckSpec) => kind === 'tests', blames: () => false };
-    const before = await runs.verdicts(await treeWithCode(version.reference), version.checks, trial);
-    const failures = before === null ? [] : await runs.regressions(await treeWithCode(tree), version.checks, before);
+    const withCode = async (code: string): Promise<Swapped> =>
+      swapTests(await runs.change(version.tree, code), use, 'after', roles);
+    const reference = await withCode(version.reference);
+    const restored = await withCode(tree);
+    const failures: string[] = [];
+    for (const spec of version.checks.filter(({ kind }) => kind === 'tests'))
+      failures.push(...(await findFailures(runs, version.checks, spec, reference.tree, restored)));
     for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
     earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
   }
   return { review, earlier };
+}
+
+/** Describes the `restored` tests of one check that pass on the tree `reference`, and fail with the change. */
+async function findFailures(
+  runs: TrialRuns,
+  specs: readonly work.CheckSpec[],
+  spec: work.CheckSpec,
+  reference: string,
+  restored: Swapped,
+): Promise<string[]> {
+  const files = (await selfContainedEdits(runs, restored, spec))?.filter(
+    ({ path, before }) => before !== null || path.endsWith('.go'),
+  );
+  if (files?.length === 0) return [];
+  const narrowed = await runs.narrowed(spec, files?.map(({ path }) => path) ?? []);
+  for (const check of narrowed === null ? [spec] : [narrowed, spec]) {
+    const before = await runs.runNarrowed(reference, specs, check);
+    // A test that does not pass without the other files would protect nothing.
+    const states = Object.entries(before?.tests ?? {});
+    const worksAlone =
+      states.length > 0 && states.every(([test, state]) => state === 'pass' || state === runs.current(spec.name)?.tests?.[test]);
+    if (before !== undefined && (check === spec || (worksAlone && before.findings.length === 0)))
+      return runs.regressions(restored.tree, specs.with(specs.indexOf(spec), check), new Map([[spec.name, before]]));
+  }
+  return [];
 }
 
 export interface TestEdit {

@@ -25,6 +25,7 @@ import {
   type Examined,
   inspectsFiles,
   isSetAside,
+  isStatic,
   type Stage,
   type Verdict,
 } from '../checks/io/index.ts';
@@ -156,12 +157,18 @@ class Examination {
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
     const previous =
       restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, pairs, specs);
-    const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
+    // In a baseline on demand, a passing type check, linter or build has not run on the base.
+    const wants = (spec: work.CheckSpec): boolean => isStatic(spec) && (previous?.get(spec.name)?.status ?? 'green') !== 'green';
+    const base = this.#accepted.payload.baseOnDemand;
+    const actual = base && specs.some(wants) ? await this.#runs.verdicts(base.tree, specs, { wants, blames: () => false }) : null;
+    const histories = pairs
+      .map(({ before, after }) => ({ before: { ...before, ...actual?.get(before.check) }, after }))
+      .flatMap((pair) => (isSetAside(pair.before) ? [] : { ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
     const failures =
       previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#previousVersionFailures(history, restored));
     const weakened = editedTestReasons(failures, edited);
-    const nonStyleVerdicts = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    const nonStyleVerdicts = histories.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
     if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
     const isClaimed = await this.#claimPredicate(restored);
     // Also run the test versions that earlier tasks of this run have replaced.
@@ -183,12 +190,13 @@ class Examination {
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
       earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
     }
-    // `asked` is the task's title and text. It is set if tests failed before the change, since the task may name some of them.
+    // `asked` is the task's title and text. It may name tests that failed before the change.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
       before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
     );
-    if (asked !== undefined) review.push(...stillFailing(asked, tests, this.#unstable));
+    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green'))
+      review.push(...stillFailing(asked, tests, this.#unstable));
     onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
     const proof = new Proof(this.#runs, () => this.#readChange());
     const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
@@ -238,11 +246,8 @@ class Examination {
       if (paths.length === 0) continue;
       const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
       if (tree === change.oldTree || tree === change.newTree) continue;
-      const failures = await this.#runs.regressions(
-        tree,
-        specs,
-        new Map(baselineVerdicts.map((before) => [before.check, before])),
-      );
+      const open = baselineVerdicts.filter(({ spec }) => settings.length > 0 || !isStatic(spec!));
+      const failures = await this.#runs.regressions(tree, specs, new Map(open.map((before) => [before.check, before])));
       if (failures.length > 0) return editedTestReasons(failures, [...tests, ...settings]);
     }
     return [];

@@ -2,6 +2,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, loadedTestFiles, type Verdict, withRunnerCommand } from '../checks/io/index.ts';
 import { containsTestCases } from './core/screening/ambiguous-files.ts';
+import { pairTests } from './core/test-names.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /** Returns the tests whose failure in this verdict would be evidence. */
@@ -16,7 +17,7 @@ export class FocusedTrials {
   /** With null for the changed test files, every check runs whole. */
   constructor(runs: TrialRuns, tests: readonly ChangedFile[] | null) {
     this.#runs = runs;
-    this.#cases = (tests ?? []).flatMap(({ path, after }) => (after !== null && containsTestCases(path) ? path : []));
+    this.#cases = (tests ?? []).flatMap(({ path, after }) => (after !== null && runs.holdsTests(path, 'after') ? path : []));
     this.#hasOtherFiles = tests?.some(({ path }) => !containsTestCases(path)) ?? true;
   }
 
@@ -54,19 +55,19 @@ export class FocusedTrials {
     failures: Failures,
   ): Promise<Verdict | null> {
     const runs = this.#runs;
-    const isNamed = runs.accepted.compared.some(({ after }) => after?.check === check.name && after.tests !== null);
-    const narrowed = isNamed ? await runs.narrowed(check, files) : null;
+    const now = runs.current(check.name)!;
+    const narrowed = now.tests === null ? null : await runs.narrowed(check, files, false);
     if (narrowed === null) return null;
-    const run = async (on: string, blames: (verdict: Verdict) => boolean): Promise<Verdict | undefined> => {
-      const replaced = specs.map((spec) => (spec === check ? narrowed : spec));
-      return (await runs.verdicts(on, replaced, { wants: (spec) => spec === narrowed, blames }))?.get(check.name);
-    };
-    const verdict = await run(tree, (each) => each.tests !== null && failures(each).length > 0);
+    const blames = (each: Verdict): boolean => each.tests !== null && failures(each).length > 0;
+    const verdict = await runs.runNarrowed(tree, specs, narrowed, { blames });
     if (verdict === undefined || (verdict.tests === null && verdict.findings.length === 0)) return null;
     const failing = failures(verdict);
     if (failing.length === 0) return this.#hasOtherFiles && verdict.findings.length === 0 ? null : verdict;
     // A test may fail alone whatever the code, because it depends on the others or on the script that starts them.
-    const control = await run(runs.accepted.payload.tree, () => false);
-    return failing.every((test) => control?.tests?.[test] === 'pass') ? verdict : null;
+    const isWhole = Object.keys(now.tests!).every((test) => verdict.tests?.[test] !== undefined);
+    if (isWhole && narrowed.command.split(' ')[0] === check.command.split(' ')[0]) return verdict;
+    const control = await runs.runNarrowed(runs.accepted.payload.tree, specs, narrowed);
+    const passing = pairTests(now.tests, control?.tests ?? null).filter(({ after }) => after?.state === 'pass');
+    return failing.every((test) => passing.some(({ before }) => before?.name === test)) ? verdict : null;
   }
 }

@@ -5,7 +5,7 @@
 import type { ChangedFile, TreeEditor } from '../checks/io/index.ts';
 import type { GitIo } from '../../../shared/workspace/index.ts';
 import { baseName, isCode, isDocument } from './core/screening/file-roles.ts';
-import { grepTree } from './tree-search.ts';
+import { grepTree } from '../checks/io/tree-search.ts';
 
 /** A loop, a table of cases or a condition in a test file, with what follows it on the line. */
 const GENERATOR = String.raw`(\bfor\b.*\b(of|in|range)\b|\bfor *\(|\.(each|for|runIf)\b|\b(parametrize|params|MethodSource|EnumSource)\b|^ {0,4}if\b).*|.*\.(forEach|map)\(`;

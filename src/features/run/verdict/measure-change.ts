@@ -3,7 +3,6 @@ import type { work } from '../../../core/contracts/index.ts';
 import { rerunReproduction } from './reproduction/rerun-reproduction.ts';
 import { tryReproduction } from './reproduction/run-reproduction.ts';
 import { measureTestStrength } from './strength/measure-strength.ts';
-import { OUT_OF_TIME, SETUP_TOO_SLOW } from './strength/time-budget.ts';
 import type { TrialRuns } from './trial-runs.ts';
 import { NEEDS_FULL } from './core/evidence-text.ts';
 
@@ -37,10 +36,9 @@ export async function measureChange(
   // The change is sent back or held in any case, so spend no more than usual on it.
   const depth = request.depth === 'full' ? 'quick' : request.depth;
   const strength = await measureTestStrength(runs, { ...request, depth }, null);
-  const skipped = [OUT_OF_TIME, SETUP_TOO_SLOW, ...(request.depth === 'full' ? [NEEDS_FULL] : [])];
   const notMeasured = strength.notMeasured.map(({ what, why }) => ({
     what,
-    why: skipped.some((reason) => why.startsWith(reason)) ? 'the reproduction fails' : why,
+    why: request.depth === 'full' && why === NEEDS_FULL ? 'the reproduction fails' : why,
   }));
   return { ...strength, notMeasured, reproduction: result };
 }

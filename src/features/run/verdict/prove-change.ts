@@ -144,16 +144,11 @@ export class Proof {
     // Alternate between the old tree (even runs) and the new tree (odd runs).
     for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
       const { tree, specs } = sides[run % 2]!;
-      const replaced = specs.map((spec) => (spec.name === check ? (narrowed ?? spec) : spec));
-      const verdicts = await this.#runs.verdicts(tree, replaced, {
-        wants: ({ name }) => name === check,
-        blames: () => false,
-        again: true,
-      });
-      const verdict = verdicts?.get(check);
+      const spec = narrowed ?? specs.find(({ name }) => name === check)!;
+      const verdict = await this.#runs.runNarrowed(tree, specs, spec, { again: true });
       if (verdict === undefined) return [];
-      const { after } = compared.find((one) => one.after?.check === check)!;
-      const states = new Map(pairTests(after!.tests, verdict.tests).map((pair) => [pair.before?.name, pair.after?.state]));
+      const after = this.#currentVerdict(check);
+      const states = new Map(pairTests(after.tests, verdict.tests).map((pair) => [pair.before?.name, pair.after?.state]));
       states.set(WHOLE_CHECK, verdict.status === 'green' ? 'pass' : 'fail');
       stable = stable.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
     }
@@ -244,6 +239,7 @@ export class Proof {
     hasNewTests: boolean,
     only: readonly string[] = [],
   ): Promise<readonly string[]> {
+    if (!wasSeenToPass(now)) return [];
     if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
     const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
     const failed = wanted(this.#failures(old, now));
@@ -336,8 +332,7 @@ export class Proof {
 
   /** Returns a check's verdict on the changed tree. */
   #currentVerdict(check: string): VerdictWithSpec {
-    const { compared, taskChecks } = this.#runs.accepted;
-    return [...compared.flatMap(({ after }) => after ?? []), ...taskChecks].find((verdict) => verdict.check === check)!;
+    return this.#runs.current(check)!;
   }
 
   #addedCode(): Promise<AddedCode> {
@@ -349,6 +344,12 @@ export class Proof {
     const whole = output === null ? null : await this.#runs.io.blobs.get(output).catch(() => null);
     return whole?.toString('utf8') ?? tail;
   }
+}
+
+/** The exit code serves only where no names are available. Counts can contradict it, but never replace it. */
+function wasSeenToPass({ tests, counts, exitCode }: Verdict): boolean {
+  if (tests !== null) return Object.values(tests).includes('pass');
+  return exitCode === 0 && (counts === null || (counts.passed > 0 && counts.failed === 0));
 }
 
 function withTrialTimeout({ spec, durationMs }: VerdictWithSpec): work.CheckSpec {

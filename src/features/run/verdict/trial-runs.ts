@@ -8,18 +8,24 @@ import {
   type Accepted,
   type Checks,
   type CoverageProbe,
+  filesOfTests,
+  isStatic,
   narrowToFiles,
   runChecks,
   TreeEditor,
   type Verdict,
+  type VerdictWithSpec,
   withRunnerCommand,
 } from '../checks/io/index.ts';
 import { readTree } from '../../../shared/workspace/repository/read-tree.ts';
 import type { ChangedCode } from './changed-code.ts';
+import { containsTestCases } from './core/screening/ambiguous-files.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { previousFailures } from './core/test-review.ts';
 import { readCheckUse } from '../checks/check-use.ts';
 import type { Change } from './test-swap.ts';
+
+type Specs = readonly work.CheckSpec[];
 
 /** How to run the checks on one tree. `wants` selects the checks whose verdicts are needed. */
 export interface Trial {
@@ -46,8 +52,6 @@ export class TrialRuns {
   readonly checks: Checks;
   /** Returns the code of the change. Call it only if the payload asks for evidence. */
   readonly changedCode: () => Promise<ChangedCode>;
-  /** How long the trials so far took. */
-  spentMs = 0;
   /** Tests that were unstable in the baseline, but failed in every run on a trial tree. Their failures do count. */
   readonly #persistent = new Set<string>();
   #trees: Promise<TreeEditor> | null = null;
@@ -70,11 +74,12 @@ export class TrialRuns {
     const pairs = accepted.compared.filter(({ after }) => after !== null);
     const specs = pairs.map(({ after }) => after!.spec);
     const tree = await (await this.trees()).readTreeId(commit);
-    const verdicts = await this.verdicts(tree, specs, { wants: () => true, blames: () => false });
+    const wants = (spec: work.CheckSpec): boolean => !isStatic(spec) || mends.includes(spec.name);
+    const verdicts = await this.verdicts(tree, specs, { wants, blames: () => false });
     if (verdicts === null) return null;
     const compared = pairs.map((pair) => {
-      const before = verdicts.get(pair.after!.check);
-      return { ...pair, before: before === undefined ? null : { ...before, spec: pair.after!.spec } };
+      const before = verdicts.get(pair.after!.check) ?? pair.after!;
+      return { ...pair, before: { ...before, spec: pair.after!.spec } };
     });
     const payload = { ...accepted.payload, mends };
     return new TrialRuns(this.checks, { ...accepted, payload, compared, guards: [], earlier: [] }, this.changedCode, this.io);
@@ -86,11 +91,32 @@ export class TrialRuns {
     return (await this.changedCode().catch(() => undefined))?.probe;
   }
 
-  /** Returns the check with a command that runs only these test files, or null if there is no such command. */
-  async narrowed(spec: work.CheckSpec, files: readonly string[]): Promise<work.CheckSpec | null> {
+  /** Whether the file holds test cases, by its name or by the report of a JavaScript runner. */
+  holdsTests(path: string, side: 'before' | 'after'): boolean {
+    const isReported = (): boolean => this.accepted.compared.some((pair) => reportedFiles(pair[side]).has(path));
+    return containsTestCases(path) || (/\.[cm]?[jt]sx?$/.test(path) && isReported());
+  }
+
+  /** Returns a check's verdict with the change. */
+  current(check: string): VerdictWithSpec | undefined {
+    const { compared, taskChecks, guards } = this.accepted;
+    return [...compared.map(({ after }) => after), ...taskChecks, ...guards].find((each) => each?.check === check) ?? undefined;
+  }
+
+  /** Returns the check with a command that runs only these test files, or null if there is none. `needsAll` lets it omit none. */
+  async narrowed(spec: work.CheckSpec, files: readonly string[], needsAll = true): Promise<work.CheckSpec | null> {
     const check = await withRunnerCommand(spec, this.accepted.payload, this.io);
-    const command = narrowToFiles(check, files, false);
+    const reported = reportedFiles(this.current(spec.name));
+    const commandFor = (paths: readonly string[]): string | null => narrowToFiles(check, paths, false, reported);
+    const command = needsAll && files.some((file) => commandFor([file]) === null) ? null : commandFor(files);
     return command === null ? null : { ...check, command };
+  }
+
+  /** Runs the `narrowed` form of one of `specs`. */
+  async runNarrowed(tree: string, specs: Specs, narrowed: work.CheckSpec, trial?: Partial<Trial>): Promise<Verdict | undefined> {
+    const replaced = specs.map((spec) => (spec.name === narrowed.name ? narrowed : spec));
+    const verdicts = await this.verdicts(tree, replaced, { blames: () => false, ...trial, wants: (spec) => spec === narrowed });
+    return verdicts?.get(narrowed.name);
   }
 
   trees(): Promise<TreeEditor> {
@@ -112,9 +138,7 @@ export class TrialRuns {
   async verdicts(tree: string, specs: readonly work.CheckSpec[], trial: Trial): Promise<Map<string, Verdict> | null> {
     const { payload, unstable } = this.accepted;
     const request = { ...trial, checks: specs, serial: payload.serial, unstable };
-    const startedAt = performance.now();
     const { results, problem } = await runChecks(this.checks, { ...payload, tree }, request, this.io);
-    this.spentMs += performance.now() - startedAt;
     for (const { verdict } of results) {
       this.flaky.push(...(verdict.flaky ?? []));
       for (const name of verdict.persistent ?? []) this.#persistent.add(name);
@@ -140,6 +164,10 @@ export class TrialRuns {
     });
     return verdicts === null ? [NOT_INSTALLED] : [...verdicts.values()].flatMap(failures);
   }
+}
+
+function reportedFiles(verdict?: VerdictWithSpec | null): Set<string> {
+  return new Set(verdict && filesOfTests(verdict, verdict.spec.directory).values());
 }
 
 export const NOT_INSTALLED = 'the previous tests could not be run, because their dependencies could not be installed';

@@ -65,6 +65,12 @@ describe('a change to code alone', () => {
     ]);
   });
 
+  it('is not verified by its own check if that skips every test', async () => {
+    const script = 'test -f fixed || exit 1\necho TAP version 13\necho "ok - adds # SKIP"\n';
+    const { change } = await project({ 'test/own.sh': script }, ['true']);
+    expect(outcome(await change({ fixed: '' }, { taskChecks: ['sh test/own.sh'] }))).toEqual([]);
+  });
+
   it('is verified by its own check only if that fails on the old code', async () => {
     const { change } = await project(FILES);
     const own = async (edits: Record<string, string>, command: string) => outcome(await change(edits, { taskChecks: [command] }));

@@ -2,9 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Checks } from '../../../../src/features/run/checks/io/checker.ts';
-import { TimeBudget } from '../../../../src/features/run/verdict/strength/time-budget.ts';
+import { describe, expect, it } from 'vitest';
 import { temporary } from '../repositories.ts';
 import { project } from './changes.ts';
 
@@ -16,12 +14,6 @@ const nodeTest = (body) =>
 const fn = (name, body) => `export function ${name}(n) {\n  ${body}\n}\n`;
 const nodeProject = (code, body, more = {}) =>
   project({ 'package.json': PACKAGE, 'm.js': code, 'm.test.js': nodeTest(body), ...more });
-
-/** Keeps a loaded machine from using up the quick budget. */
-function allowTime(ms = 600_000) {
-  const left = vi.spyOn(TimeBudget.prototype, 'leftMs', 'get').mockReturnValue(ms);
-  onTestFinished(() => left.mockRestore());
-}
 
 describe('the strength of the tests', { timeout: 600_000 }, () => {
   it('Node: names the lines, hunks and mutants that no test pins down', async ({ annotate }) => {
@@ -59,19 +51,10 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
   });
 
   it.for([
-    [100, 0, 3000],
-    [10_000, 0, 15_000],
-    [10_000, 8000, 7000],
-  ])('gives checks of %i ms, after a verification of %i ms, a quick budget of %i ms', ([checksMs, spentMs, budgetMs]) => {
-    expect(new TimeBudget('quick', checksMs, spentMs).leftMs).toBe(budgetMs);
-  });
-
-  it.for([
     { sandbox: 'none', depth: 'quick', runs: false },
     { sandbox: 'full', depth: 'quick', runs: false },
     { sandbox: 'none', depth: 'full', runs: true },
-  ])('with the sandbox "$sandbox" at depth $depth, runs mutants: $runs', async ({ sandbox, depth, runs }) => {
-    allowTime();
+  ])('with the sandbox "$sandbox" at depth $depth, runs hunks and mutants: $runs', async ({ sandbox, depth, runs }) => {
     const seen = join(temporary('mutants'), 'seen');
     const files = {
       'package.json': JSON.stringify({ scripts: { test: `cat m.c >> ${seen}` } }),
@@ -80,7 +63,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     const { change } = await project(files, undefined, sandbox);
     const { measured } = await change({ 'm.c': 'int f(int n) {\n  return n > m;\n}\n' }, { depth });
     expect(readFileSync(seen, 'utf8').includes('n >= m')).toBe(runs);
-    expect(measured.hunks).toMatchObject({ total: 1, survived: 1 });
+    expect(measured.hunks).toMatchObject({ total: 1, survived: runs ? 1 : 0 });
     expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
       runs ? [] : ['they are tried with --evidence full'],
     );
@@ -130,11 +113,9 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(new Set(measured.lines.notRun.map(({ path }) => path))).toEqual(new Set(['unused.js']));
   });
 
-  it('does not repeat a setup command that does not fit the quick budget', async ({ annotate }) => {
+  it('does not repeat the setup command at depth quick', async ({ annotate }) => {
     await annotate('runs real checks');
     const { change, started } = await project({ 'm.js': 'f(1);\n' }, ['true']);
-    const duration = vi.spyOn(Checks.prototype, 'setupDurationMs').mockReturnValue(3_600_000);
-    onTestFinished(() => duration.mockRestore());
     const { measured } = await change({ 'm.js': 'f(2);\n' }, { depth: 'quick', altersChecks: false, setup: 'echo prepare' });
     expect(measured.notMeasured).toContainEqual({ what: 'hunks', why: expect.stringContaining('--evidence full') });
     expect(started.filter((line) => line.includes('echo prepare'))).toHaveLength(1);
@@ -152,7 +133,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
       hunks: { ...NONE, total: 1, survived: 1, survivors: [{ path: 'lib.sh', from: 1, to: 1 }] },
       mutants: NONE,
       notMeasured: [
-        { what: 'lines', why: 'the checks wrote no coverage report for .sh files' },
+        { what: 'lines', why: expect.stringContaining('no coverage report for .sh files; have one write lcov.info') },
         { what: 'mutants', why: '.sh files cannot be mutated' },
       ],
     });

@@ -1,17 +1,18 @@
 /**
- * Takes the baseline of `skein check`, after the change has been run. A check that passes all its tests cannot have got worse, so
- * the base runs only the checks that leave a question open, and runs them once.
+ * Takes the baseline of `skein check` and `skein land`, after the change has been run. A check that passes all its tests cannot
+ * have got worse, so the base runs only the checks that leave a question open, and runs them once.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
-import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
-import type { Checks, Measured, TreeOfRun } from './checker.ts';
+import { type Base, checksInTree, describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
+import type { Checks, Measured } from './checker.ts';
 import { lacksKnownTests, rememberTests } from './known-tests.ts';
 import { narrowToTests } from './selection/narrow-tests.ts';
 import { CheckRuns, runChecks } from './retry.ts';
 import { withRunnerCommand } from './selection/runner-command.ts';
-import { checksStyle, inspectsFiles } from './detection/script.ts';
+import { isStatic } from './selection/static-checks.ts';
+import { inspectsFiles } from './detection/script.ts';
 import { asTestCheck, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
 
 export interface BaseDemand {
@@ -23,15 +24,14 @@ export interface BaseDemand {
   readonly onStart: (() => void) | undefined;
 }
 
-type Base = TreeOfRun & { readonly checks: readonly work.CheckSpec[] };
-
 export async function baselineOnDemand(
   checks: Checks,
-  target: Base,
+  base: Base,
   { change, isNeeded, onStart }: BaseDemand,
   io: ActivityIo,
 ): Promise<work.BaselineResult> {
-  const specs = target.checks;
+  const specs = checks.options.plan === undefined ? base.checks : await checksInTree(checks, base, io);
+  const target = { ...base, checks: specs };
   let hasStarted = false;
   const start = (): void => {
     if (!hasStarted) onStart?.();
@@ -46,8 +46,10 @@ export async function baselineOnDemand(
     const hasPassed = now !== undefined && isClean(now);
     const lacksTests = hasPassed && (await lacksKnownTests(checks.options.places, spec, now));
     const mayStandIn = async (verdict: Verdict): Promise<boolean> =>
-      // Clippy still runs on a base that is needed, because that fills the cache of its compiled dependencies.
-      (checksStyle(spec.command) && !(isNeeded && /\bclippy\b/.test(spec.command))) ||
+      // Cargo still runs on a base that is needed, because that fills the cache of its compiled dependencies.
+      (isStatic(asTestCheck(spec, verdict)) &&
+        verdict.sarif === undefined &&
+        !(isNeeded && /\bcargo (?:clippy|check|build)\b/.test(spec.command))) ||
       (!isNeeded &&
         earlier === null &&
         reportsTests(asTestCheck(spec, verdict), verdict) &&

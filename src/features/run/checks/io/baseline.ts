@@ -26,14 +26,13 @@ import {
 
 const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may use; the tasks need the rest
 
+export type Base = TreeOfRun & { readonly checks: readonly work.CheckSpec[] };
+
 export function baselineActivity(checks: Checks): ActivityFunction<work.BaselinePayload, work.BaselineResult> {
   return async (payload, baseIo) => {
     // The baseline runs the user's own commit, so its build output may fill the caches that later checks and agents use.
     const io = seedingCaches(baseIo);
-    // Detect the checks again, because the tree may be newer than the one in which they were detected, as in `skein land`.
-    const specs = payload.checks.some(isDetected)
-      ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks, io)
-      : payload.checks;
+    const specs = await checksInTree(checks, payload, io);
     const buildResult = (
       found: readonly Verdict[],
       unstable: readonly string[],
@@ -65,6 +64,12 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     if (!io.signal.aborted) await runs.discard();
     return result;
   };
+}
+
+/** Detects the checks again, because the tree may be newer than the one in which they were detected, as in `skein land`. */
+export async function checksInTree(checks: Checks, base: Base, io: ActivityIo): Promise<readonly work.CheckSpec[]> {
+  if (!base.checks.some(isDetected)) return base.checks;
+  return redetectChecks(base.checks, await readTree(io, base.repository, base.tree), base.repository, checks, io);
 }
 
 /** Builds the result of a baseline, with a diagnosis of each check that does not pass. */

@@ -102,14 +102,11 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const { tree, isNeeded } = given.baseOnDemand;
     const demand = { change: runs.measured, isNeeded, onStart: rules.onBase };
     const base = await baselineOnDemand(checks, { ...given, tree, installOnline: false }, demand, io);
-    const hasFailures = base.verdicts.some(({ status }) => status !== 'green');
-    const { asked, ...single } = given.single!;
     const payload = {
       ...given,
       baseline: base.blob,
       unstable: base.unstable,
       unusable: base.unusable?.map(({ check }) => check) ?? [],
-      single: asked !== undefined && hasFailures ? { ...single, asked } : single,
     };
     const baseline = withSpecs(await readVerdicts(io.blobs, base.blob), given.checks);
     const onProgress: CheckRules['onProgress'] = (result, stage) => rules.onProgress?.({ ...result, base }, stage);

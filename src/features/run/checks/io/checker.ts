@@ -18,7 +18,7 @@ import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, treeOnDisk } from './detection/redetect.ts';
 import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
-import { mayBuild } from './detection/script.ts';
+import { withPrerequisites } from './selection/static-checks.ts';
 import { withServices } from './service-locks.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
 import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
@@ -138,7 +138,6 @@ export class Checks {
   readonly options: CheckActivities;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly #cache: VerdictCache;
-  readonly #setupMs = new Map<string, number>();
   #nodeVersionQuery: Promise<string> | null = null;
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -180,11 +179,6 @@ export class Checks {
   /** False also if checks may use local services, because the state of a service is not part of the cache key. */
   get readsCache(): boolean {
     return this.options.isRerun !== true && !this.usesServices;
-  }
-
-  /** Returns how long this `setup` command last took, or null if it has not succeeded in this process. */
-  setupDurationMs(setup: string): number | null {
-    return this.#setupMs.get(setup) ?? null;
   }
 
   prune(): Promise<void> {
@@ -234,8 +228,7 @@ export class Checks {
       const { checks, rows } = plan!;
       if (status.problem !== null) return { checks, results: [], notes: status.notes, problem: status.problem };
       const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
-      const last = checks.findLastIndex((check) => missing.has(check));
-      const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
+      const needed = await withPrerequisites(checks, (check) => missing.has(check), target, io);
       const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: (check) => missing.has(check) });
       return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])), status.notes);
     };
@@ -313,9 +306,7 @@ export class Checks {
       const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
       const options: RunCheckOptions = { ...execOptions, blobs: io.blobs };
       const postinstall = await runPostinstall(checkout, options);
-      const startedAt = performance.now();
       const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
-      if (target.setup !== null && failed === null) this.#setupMs.set(target.setup, performance.now() - startedAt);
       return await job(checkout, options, { failed, postinstall, notes: dependencies.notes, problem: dependencies.problem });
     } finally {
       releaseCheckout(join(checkoutParent, 'tree'));
@@ -337,9 +328,7 @@ export class Checks {
       this.withCheckout(target, label, io, (checkout, options, status) => {
         if (isPrivate) withdrawCheckout(checkout.directory);
         const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
-          const needed = checks
-            .slice(0, checks.findLastIndex(wants) + 1)
-            .filter((check) => wants(check) || mayBuild(check.command));
+          const needed = await withPrerequisites(checks, wants, target, io);
           const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: wants });
           return needed.flatMap((spec, index) => (wants(spec) ? [{ ...verdicts[index]!, spec }] : []));
         };

@@ -225,9 +225,12 @@ function combineRuns(runs: readonly Verdict[]): Verdict {
     .map((test) => `${last.check}: ${test}`);
   if (flaky.length > 0) return { ...last, flaky };
   // Coverage can make a whole check fail, for example by a threshold or a time limit.
+  const cause = `${last.check} ran again without coverage, with which it failed or skipped tests; --evidence off avoids that`;
   const plain = runs.filter((run) => !isInstrumented(run));
   if (last.status === 'green' && testsInState(last, 'fail').length === 0)
-    return plain.every(({ status }) => status === 'green') && plain.length === 1 ? last : { ...last, flaky: [last.check] };
+    return plain.every(({ status }) => status === 'green') && plain.length === 1
+      ? { ...last, cause }
+      : { ...last, flaky: [last.check] };
   const isSameFailure = plain.length > 1 || first.status === last.status;
   return isSameFailure ? { ...last, confirmed: true } : last;
 }

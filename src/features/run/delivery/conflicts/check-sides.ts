@@ -62,7 +62,7 @@ async function compareSides(
   io: ActivityIo,
 ): Promise<(LostTests & { readonly rewritten: readonly string[] })[]> {
   const { supersedes, single } = payload;
-  const baseline = await readVerdicts(io.blobs, payload.baseline);
+  const baseline = await readVerdicts(io.blobs, checked.base?.blob ?? payload.baseline);
   const all = await readVerdicts(io.blobs, checked.blob);
   const results = all.filter(
     ({ check, tests, counts }) => (tests ?? counts) !== null && baseline.some((other) => other.check === check),
@@ -74,7 +74,7 @@ async function compareSides(
     wants: ({ name }: work.CheckSpec): boolean => results.some(({ check }) => check === name),
     blames: (): boolean => false,
     serial: payload.serial,
-    unstable: payload.unstable,
+    unstable: checked.base?.unstable ?? payload.unstable,
   };
   const { places } = checks.options;
   const site = { io, options: await runtimeGit(io, places, payload), trees: await TreeEditor.open(io, places, payload) };

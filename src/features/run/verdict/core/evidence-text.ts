@@ -131,6 +131,8 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
       ...counts,
       ...(strength.notMeasured.length === 0 ? [] : [notMeasuredClause(strength, strength.notMeasured)]),
     ];
+    const remedy = strength.notMeasured.find(({ what, why }) => what === 'lines' && why !== NO_TESTS);
+    if (counts.length === 0 && remedy !== undefined) clauses.push(remedy.why);
     return [...(clauses.length === 0 ? [] : [clauses.join('; ')]), ...gaps, ...(gaps.length === 0 ? [] : scope)];
   }
   const reasons = [...new Set(strength.notMeasured.map(({ why }) => why))].map((reason) => {

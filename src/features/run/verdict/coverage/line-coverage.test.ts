@@ -221,7 +221,7 @@ describe('coverage reports of the checks', () => {
 
   it('ignores a report that was there before', async () => {
     expect((await measure('true', { ...files, 'lcov.info': files.lcov })).unmeasured.get('lib/a.rb')).toBe(
-      'the checks wrote no coverage report for .rb files',
+      'the checks wrote no coverage report for .rb files; have one write lcov.info',
     );
   });
 

@@ -167,7 +167,7 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
     const hasAllRun = ran.size > 0 && [...changed].every((line) => ran.has(line) || !executable.has(line));
     // What was seen to run did run, so missing data does not matter if that includes every changed line.
     if (first === undefined || (doubt !== null && !hasAllRun)) {
-      unmeasured.set(path, doubt ?? reason ?? `the checks wrote no coverage report for ${extname(path) || 'script'} files`);
+      unmeasured.set(path, doubt ?? reason ?? missingReport(extname(path)));
       continue;
     }
     files.set(path, { executable: doubt === null ? executable : ran, ran });
@@ -178,6 +178,11 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
       testFiles.set(path, new Set(loaded.flatMap((each) => each.testFiles!)));
   }
   return { files, unmeasured, caveats, testFiles, unloaded };
+}
+
+function missingReport(extension: string): string {
+  const remedy = extension === '.rs' ? 'check with `cargo llvm-cov --lcov --output-path lcov.info`' : 'have one write lcov.info';
+  return `the checks wrote no coverage report for ${extension || 'script'} files; ${remedy}`;
 }
 
 /** Only a check whose directory holds the file can cast doubt on what the others saw. */

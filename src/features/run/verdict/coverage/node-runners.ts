@@ -48,9 +48,10 @@ export class NodeRunners {
 
   /** Why the runners recorded nothing at all, with the remedy. Null if each was asked for a report. */
   get obstacle(): string | null {
-    const [, , state, version = '', cwd = ''] = this.#events.find(([, , each]) => each === 'off' || each === 'missing') ?? [];
+    const [, runner, state, version = '', cwd = ''] =
+      this.#events.find(([, , each]) => each === 'off' || each === 'missing') ?? [];
     if (state === undefined) return null;
-    if (state === 'off') return "Vitest's command switches coverage off";
+    if (state === 'off') return `${runner === 'jest' ? 'Jest' : 'Vitest'}'s command switches coverage off`;
     const release = /^\d[\w.-]{0,30}$/.test(version) ? `@${version}` : '';
     return `Vitest has no coverage package; add it with: ${this.#addCommand(cwd)} @vitest/coverage-v8${release}`;
   }
@@ -102,6 +103,10 @@ function takeOver(...event) {
 }
 
 function withJestCoverage(result) {
+  if (process.argv.some((arg) => /^--no-coverage$|^--coverage=false$/.test(arg))) {
+    takeOver('jest', 'off', '');
+    return result;
+  }
   const { globalConfig, configs } = result;
   const isOwn = [globalConfig, ...configs].some((config) => config.collectCoverage);
   const file = path.relative(globalConfig.coverageDirectory, path.join(reportDirectory, 'coverage-final.json'));

@@ -14,7 +14,6 @@ import type { FaultOutcome } from '../core/strength/strength-summary.ts';
 import { type TrialResult, trialResult } from '../core/strength/trial-outcome.ts';
 import { hasCompileError, missingNames } from '../load-errors.ts';
 import { type FileEdit, FileEditor } from './file-edits.ts';
-import { OUT_OF_TIME, type TimeBudget } from './time-budget.ts';
 
 /** The checks that trials run, with their verdicts on the unmodified change. */
 export interface Suite {
@@ -41,18 +40,18 @@ interface Stage {
 
 const HANG_FACTOR = 5;
 const HANG_MS_EXTRA = 5000;
-/** The share of a check's duration that its narrowed form is predicted to take, until it has run. */
-const NARROWED_SHARE = 0.25;
+/** No further fault is tried after the time of this many runs of the checks, within these bounds. */
+const TIME_LIMIT = { runs: 30, msMin: 120_000, msMax: 1_800_000 };
+export const OUT_OF_TIME = 'the time budget ran out';
 const NO_CHECK = 'it is outside the directories of the test checks';
 const NOT_REPEATABLE = 'the tests do not pass when they are run again';
 
 const untried = (why: string): FaultOutcome => ({ result: null, why });
-const isPending = (stage: Stage): boolean => !stage.isBroken && stage.unconfirmed.length > 0;
 
 export class FaultRunner {
   readonly #checkout: EditableCheckout;
   readonly #suite: Suite;
-  readonly #budget: TimeBudget;
+  readonly #deadline: number;
   readonly #io: ActivityIo;
   readonly #editor: FileEditor;
   readonly #stages = new Map<string, Stage>();
@@ -61,10 +60,11 @@ export class FaultRunner {
   /** The edits for which the builds last ran. */
   #builtFor: readonly FileEdit[] | null = null;
 
-  constructor(checkout: EditableCheckout, suite: Suite, budget: TimeBudget, io: ActivityIo, isFresh: boolean) {
+  constructor(checkout: EditableCheckout, suite: Suite, io: ActivityIo, isFresh: boolean) {
     this.#checkout = checkout;
     this.#suite = suite;
-    this.#budget = budget;
+    const runMs = [...suite.builds, ...suite.tests].reduce((sum, { durationMs }) => sum + durationMs, 0);
+    this.#deadline = performance.now() + Math.min(TIME_LIMIT.msMax, Math.max(TIME_LIMIT.msMin, TIME_LIMIT.runs * runMs));
     this.#io = io;
     this.#editor = new FileEditor(checkout.directory);
     this.#isFresh = isFresh;
@@ -79,6 +79,7 @@ export class FaultRunner {
     likely: readonly string[],
     imports: ReadonlySet<string> = new Set(),
   ): Promise<FaultOutcome> {
+    if (this.isOutOfTime) return untried(OUT_OF_TIME);
     const passed = new Set<Verdict>();
     let unbuildable: FaultOutcome | null = null;
     const stages = this.#stagesFor(
@@ -88,10 +89,10 @@ export class FaultRunner {
     if (stages.length === 0) return untried(NO_CHECK);
     for (const stage of stages) {
       if (passed.has(stage.check)) continue;
-      if (stage.normal === null && this.#isUsable(stage)) await this.#runUnmodified(stage);
+      // A narrowed command must first pass without a fault.
+      if (stage.normal === null && !stage.isBroken) await this.#runUnmodified(stage);
       if (stage.normal === null) continue;
-      const refusal = this.#refusal(stage, passed.size > 0);
-      if (refusal !== null) return refusal;
+      if (stage.isBroken) return untried(NOT_REPEATABLE);
       const outcome = await this.#tryStage(stage, edits, imports);
       if (outcome.result === 'survived') {
         if (stage.isWhole) passed.add(stage.check);
@@ -104,10 +105,8 @@ export class FaultRunner {
     return unbuildable ?? { result: 'survived' };
   }
 
-  /** Returns the outcome that `try` would give for a fault in this file without running anything, or null if it would run. */
-  refusal(path: string, likely: readonly string[]): FaultOutcome | null {
-    const first = this.#stagesFor([path], likely).find((stage) => this.#isUsable(stage));
-    return first === undefined ? null : this.#refusal(first);
+  get isOutOfTime(): boolean {
+    return performance.now() > this.#deadline;
   }
 
   /**
@@ -117,22 +116,10 @@ export class FaultRunner {
   async findVoidOutcomes(): Promise<Map<FaultOutcome, FaultOutcome>> {
     const replaced = new Map<FaultOutcome, FaultOutcome>();
     for (const stage of this.#stages.values()) {
-      if (isPending(stage) && this.#budget.leftMs > 0) await this.#runUnmodified(stage);
-      for (const outcome of stage.unconfirmed) replaced.set(outcome, untried(stage.isBroken ? NOT_REPEATABLE : OUT_OF_TIME));
+      if (!stage.isBroken && stage.unconfirmed.length > 0) await this.#runUnmodified(stage);
+      for (const outcome of stage.unconfirmed) replaced.set(outcome, untried(NOT_REPEATABLE));
     }
     return replaced;
-  }
-
-  /** A narrowed command must first pass without a fault. */
-  #isUsable(stage: Stage): boolean {
-    return stage.normal !== null || (!stage.isBroken && this.#fits(stage, 2));
-  }
-
-  /** Once the fault `hasSurvived` other checks, giving up would waste their runs. */
-  #refusal(stage: Stage, hasSurvived = false): FaultOutcome | null {
-    if (stage.isBroken) return untried(NOT_REPEATABLE);
-    // A failure needs a passing run after it, unless the checkout is fresh or that run is already reserved.
-    return this.#fits(stage, this.#isFresh || hasSurvived || isPending(stage) ? 1 : 2) ? null : untried(OUT_OF_TIME);
   }
 
   async #tryStage(stage: Stage, edits: readonly FileEdit[], imports: ReadonlySet<string>): Promise<FaultOutcome> {
@@ -143,7 +130,6 @@ export class FaultRunner {
     if ('result' in verdict) return verdict;
     if (verdict.status === 'timed-out') {
       // It hung only if the machine is still fast enough to finish well within the limit without the fault.
-      if (!this.#fits(stage, 1)) return untried(OUT_OF_TIME);
       const isNormal = (await this.#runUnmodified(stage)) && stage.durationMs * 2 < limitMs;
       return isNormal ? { result: 'caught' } : untried('the duration of the tests varies too much');
     }
@@ -160,7 +146,6 @@ export class FaultRunner {
   /** Runs the stage without a fault, and returns whether it passes. */
   async #runUnmodified(stage: Stage): Promise<boolean> {
     const verdict = await this.#run(stage, []);
-    if (this.#budget.leftMs <= 0 && ('result' in verdict || verdict.status === 'timed-out')) return false;
     stage.isBroken =
       'result' in verdict ||
       (stage.normal === null
@@ -183,7 +168,7 @@ export class FaultRunner {
       this.#builtFor = null;
       for (const build of this.#suite.builds) {
         const verdict = (await this.#checkout.run([build.spec]))[0]!;
-        if (verdict.status === 'timed-out') return untried(OUT_OF_TIME);
+        if (verdict.status === 'timed-out') return untried(`${build.check} timed out`);
         if (verdict.status === 'green' || build.status !== 'green') continue;
         // A linter's complaint does not keep the tests from running, but a compiler may have left stale output.
         if (build.spec.kind === 'build' || hasCompileError(verdict.tail)) return { result: 'unbuildable' };
@@ -192,13 +177,6 @@ export class FaultRunner {
     }
     const spec = { ...stage.check.spec, command: stage.command, timeout: hangLimit(stage) };
     return (await this.#checkout.run([spec]))[0]!;
-  }
-
-  /** Whether the stage is predicted to fit that many times, beside the runs that `findVoidOutcomes` needs. */
-  #fits(stage: Stage, times: number): boolean {
-    const buildMs = totalDuration(this.#suite.builds);
-    const pending = [...this.#stages.values()].filter(isPending);
-    return totalDuration(pending) + pending.length * buildMs + times * (stage.durationMs + buildMs) <= this.#budget.leftMs;
   }
 
   #stagesFor(paths: readonly string[], likely: readonly string[]): Stage[] {
@@ -226,7 +204,7 @@ export class FaultRunner {
       command,
       check,
       normal: isWhole ? check : null,
-      durationMs: check.durationMs * (isWhole ? 1 : NARROWED_SHARE),
+      durationMs: check.durationMs,
       isWhole,
       isBroken: false,
       unconfirmed: [],
@@ -234,10 +212,6 @@ export class FaultRunner {
     this.#stages.set(key, stage);
     return stage;
   }
-}
-
-export function totalDuration(runs: readonly { readonly durationMs: number }[]): number {
-  return runs.reduce((sum, { durationMs }) => sum + durationMs, 0);
 }
 
 /** Compares a run with the normal one. `output` is the run's whole output if it failed. */

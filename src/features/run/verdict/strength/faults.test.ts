@@ -158,11 +158,13 @@ it('prepares no revert once the time budget has run out', async () => {
   const faults = listFaults([file]);
   const check = { check: 't', status: 'green', durationMs: 1000, spec: { command: 'make test', directory: '' } };
   const suite = { builds: [], tests: [check], unstable: new Set() };
-  const runner = new FaultRunner({ directory: '' }, suite, { leftMs: 999 }, {}, true);
+  const runner = new FaultRunner({ directory: '' }, suite, {}, true);
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 120_001);
   const tried = vi.spyOn(runner, 'try');
   await tryFaults(faults, runner, () => [], new Set());
+  clock.mockRestore();
   expect(tried).not.toHaveBeenCalled();
-  expect(faults.hunks.map(({ outcome }) => outcome.why)).toEqual(Array(2).fill('the time budget ran out'));
+  expect(faults.hunks.map(({ outcome }) => outcome)).toEqual([null, null]);
 });
 
 describe('the files of a change', () => {

@@ -1,10 +1,17 @@
 /**
  * Measures how much of a change the tests pin down. The lines that ran are known from the checks' own run. Reverted hunks and
- * mutants need further runs: at depth `quick`, only the hunks of code whose lines could not be measured are tried.
+ * mutants need further runs, and are tried only at depth `full`.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { InterruptedError } from '../../../../runtime/embedded/activity.ts';
-import { inspectsFiles, isWithin, mayBuild, textCache, verdictKey, type VerdictWithSpec } from '../../checks/io/index.ts';
+import {
+  inspectsFiles,
+  isWithin,
+  textCache,
+  verdictKey,
+  type VerdictWithSpec,
+  withPrerequisites,
+} from '../../checks/io/index.ts';
 import { clip } from '../../core/record-size.ts';
 import type { ChangedCode } from '../changed-code.ts';
 import { hasMutationOperators } from '../core/strength/mutants.ts';
@@ -13,9 +20,8 @@ import { canNotice } from '../core/strength/trial-outcome.ts';
 import { combineCoverage, type Coverage } from '../coverage/line-coverage.ts';
 import { type ReproductionFile, writeReproductionFiles } from '../reproduction/reproduction-files.ts';
 import type { TrialRuns } from '../trial-runs.ts';
-import { FaultRunner, type Suite, totalDuration } from './fault-runner.ts';
+import { FaultRunner, OUT_OF_TIME, type Suite } from './fault-runner.ts';
 import { limitingEachProgram } from './program-limits.ts';
-import { OUT_OF_TIME, SETUP_TOO_SLOW, TimeBudget } from './time-budget.ts';
 import { type Faults, listFaults, markUnreached, tryFaults } from './try-faults.ts';
 import { NEEDS_FULL, NO_TESTS, SWITCHED_OFF } from '../core/evidence-text.ts';
 
@@ -38,10 +44,7 @@ export async function measureTestStrength(
 ): Promise<work.TestStrength> {
   if (depth === 'off') return nothingMeasured(SWITCHED_OFF);
   try {
-    const shared = sharedVerdicts(runs);
-    const checksMs = totalDuration(shared.length > 0 ? shared : runs.accepted.taskChecks);
-    const budget = new TimeBudget(depth, checksMs, runs.spentMs);
-    return await new Measurement(runs, await runs.changedCode(), reproduction, budget).run(parent);
+    return await new Measurement(runs, await runs.changedCode(), reproduction, depth === 'full').run(parent);
   } catch (error) {
     return nothingMeasured(failureReason(error, runs));
   }
@@ -51,16 +54,16 @@ class Measurement {
   readonly #runs: TrialRuns;
   readonly #change: ChangedCode;
   readonly #reproduction: PassingReproduction | null;
-  readonly #budget: TimeBudget;
+  readonly #isFull: boolean;
   readonly #suite: Suite;
   readonly #faults: Faults;
   #coverage: Coverage;
 
-  constructor(runs: TrialRuns, change: ChangedCode, reproduction: PassingReproduction | null, budget: TimeBudget) {
+  constructor(runs: TrialRuns, change: ChangedCode, reproduction: PassingReproduction | null, isFull: boolean) {
     this.#runs = runs;
     this.#change = change;
     this.#reproduction = reproduction;
-    this.#budget = budget;
+    this.#isFull = isFull;
     this.#suite = selectSuite(runs, reproduction);
     this.#faults = listFaults(change.files);
     this.#coverage = combineCoverage(this.#suite.tests, change.lines);
@@ -68,16 +71,12 @@ class Measurement {
 
   async run(parent: string): Promise<work.TestStrength> {
     if (this.#change.files.length === 0 || this.#suite.tests.length === 0) return this.#summarize(NO_TESTS);
+    if (!this.#isFull) return this.#summarize(NEEDS_FULL);
     const { hunks, mutants } = this.#faults;
-    const { files, caveats, unmeasured, unloaded } = this.#coverage;
-    const isFull = this.#budget.depth === 'full';
-    if (isFull) markUnreached(this.#faults, new Map([...files].filter(([path]) => !caveats.has(path))));
-    else
-      for (const fault of [...hunks.filter(({ file }) => !unmeasured.has(file.path)), ...mutants])
-        fault.outcome = untried(NEEDS_FULL);
-    const doubted = isFull ? unloaded : new Set<string>();
+    const { files, caveats, unloaded } = this.#coverage;
+    markUnreached(this.#faults, new Map([...files].filter(([path]) => !caveats.has(path))));
     const paths = [...hunks, ...mutants].flatMap(({ file, outcome }) =>
-      outcome === null || doubted.has(file.path) ? file.path : [],
+      outcome === null || unloaded.has(file.path) ? file.path : [],
     );
     if (paths.length === 0) return this.#summarize(NEEDS_FULL);
 
@@ -86,10 +85,8 @@ class Measurement {
     const key = await this.#cacheKey(parent);
     const cached = checks.readsCache ? await cache.get(key) : null;
     if (cached !== null) return JSON.parse(cached) as work.TestStrength;
-    const refusal = this.#refusal(paths);
-    if (refusal !== null) return this.#summarize(refusal);
     try {
-      await this.#tryFaults(doubted);
+      await this.#tryFaults(unloaded);
     } catch (error) {
       return this.#summarize(failureReason(error, this.#runs));
     }
@@ -105,7 +102,7 @@ class Measurement {
     const { builds, tests, unstable } = this.#suite;
     const specs = [...builds, ...tests].map(({ spec }) => spec);
     return verdictKey([
-      `strength ${this.#budget.depth}`,
+      'strength full',
       await (await this.#runs.trees()).readTreeId(parent),
       ...(await checks.keys(accepted.payload, specs, io)),
       JSON.stringify([...unstable, ...specs.map(({ name }) => name)]),
@@ -113,26 +110,18 @@ class Measurement {
     ]);
   }
 
-  /** Returns why not even one fault in these files can be tried, or null. The new checkout runs `setup` again. */
-  #refusal(paths: readonly string[]): string | null {
-    const { builds, tests } = this.#suite;
-    const first = tests.find(({ spec }) => paths.some((path) => isWithin(path, spec.directory)));
-    const runMs = totalDuration([...builds, ...(first === undefined ? [] : [first])]);
-    if (runMs > this.#budget.leftMs) return OUT_OF_TIME;
-    const { setup } = this.#runs.accepted.payload;
-    if (setup === null || this.#budget.depth === 'full') return null;
-    return (this.#runs.checks.setupDurationMs(setup) ?? Infinity) + runMs > this.#budget.leftMs ? SETUP_TOO_SLOW : null;
-  }
-
   /** The hunks of the `doubted` files are tried although no test seems to run them. */
   async #tryFaults(doubted: ReadonlySet<string>): Promise<void> {
     const { checks, accepted, io } = this.#runs;
     const options = { label: 'strength', isPrivate: this.#reproduction !== null };
-    const limited = this.#budget.limit({ ...io, exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}) });
+    const limited = { ...io, exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}) };
+    const specs = [...this.#suite.builds, ...this.#suite.tests].map(({ spec }) => spec);
+    const needed = await withPrerequisites(specs, ({ kind }) => kind === 'tests', accepted.payload, io);
+    const builds = this.#suite.builds.filter(({ spec }) => needed.includes(spec));
     const reached = await checks.withEditableCheckout(accepted.payload, options, limited, async (checkout) => {
       const files = this.#reproduction?.files ?? [];
       await writeReproductionFiles(checkout.directory, files);
-      const runner = new FaultRunner(checkout, this.#suite, this.#budget, io, files.length === 0);
+      const runner = new FaultRunner(checkout, { ...this.#suite, builds }, io, files.length === 0);
       const touched = [...files.map(({ path }) => path), ...this.#change.tests];
       const likely = (path: string): string[] => [...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])])];
       return tryFaults(this.#faults, runner, likely, doubted);
@@ -160,9 +149,8 @@ class Measurement {
     const { unmeasured, caveats } = this.#coverage;
     const lineReasons =
       this.#suite.tests.length === 0 ? [...unmeasured].map(() => NO_TESTS) : [...unmeasured.values(), ...caveats.values()];
-    const isFull = this.#budget.depth === 'full';
     const unmutated = [...lines.keys()].flatMap((path) =>
-      hasMutationOperators(path) || !isFull ? [] : `${extension(path)} files cannot be mutated`,
+      hasMutationOperators(path) || !this.#isFull ? [] : `${extension(path)} files cannot be mutated`,
     );
     const hasLines = unmeasured.size === 0 || unmeasured.size < lines.size;
     return {
@@ -181,7 +169,7 @@ class Measurement {
 /** Returns the reproduction's checks, the run's test checks and the task's own, each command once, and the builds before them. */
 function selectSuite(runs: TrialRuns, reproduction: PassingReproduction | null): Suite {
   const unstable = new Set(runs.unstable);
-  const checks = [...sharedVerdicts(runs), ...runs.accepted.taskChecks];
+  const checks = [...runs.accepted.compared.flatMap(({ after }) => after ?? []), ...runs.accepted.taskChecks];
   const all = [...(reproduction?.verdicts ?? []), ...checks];
   const tests = all.filter(
     (verdict, at) =>
@@ -195,14 +183,9 @@ function selectSuite(runs: TrialRuns, reproduction: PassingReproduction | null):
     ({ spec, status }, at) =>
       spec.kind !== 'tests' &&
       /^(?:green|red)$/.test(status) &&
-      mayBuild(spec.command) &&
       (at < lastTest || (reproduction !== null && spec.kind === 'build')),
   );
   return { builds, tests, unstable };
-}
-
-function sharedVerdicts(runs: TrialRuns): VerdictWithSpec[] {
-  return runs.accepted.compared.flatMap(({ after }) => after ?? []);
 }
 
 const untried = (why: string): FaultOutcome => ({ result: null, why });

@@ -41,7 +41,7 @@ export function markUnreached({ hunks, mutants }: Faults, coverage: FileCoverage
 }
 
 /**
- * Sets the outcome of every fault that has none. If it throws, it sets none. The hunks of the `unloaded` files are tried even if
+ * Sets the outcome of the faults that have none. If it throws, it sets none. The hunks of the `unloaded` files are tried even if
  * they are marked as unreached. Returns those files in which one is caught: their marks are wrong, and are replaced.
  */
 export async function tryFaults(
@@ -60,16 +60,9 @@ export async function tryFaults(
     const tests = new Set(files.flatMap(({ path }) => likely(path)));
     return runner.try(edits, [...tests], new Set(files.flatMap((file) => [...changedImportNames(file)])));
   };
-  // Preparing a revert takes time in the size of the file, so a file is left once the runner refuses it.
-  const refusals = new Map<ChangedSource, FaultOutcome | null>();
   for (const fault of hunks) {
     if (fault.outcome !== null && !unloaded.has(fault.file.path)) continue;
-    const refusal = refusals.get(fault.file) ?? runner.refusal(fault.file.path, likely(fault.file.path));
-    refusals.set(fault.file, refusal);
-    if (refusal !== null) {
-      outcomes.set(fault, refusal);
-      continue;
-    }
+    if (runner.isOutOfTime) break;
     const alone = await revert([fault], false);
     outcomes.set(fault, alone.result === 'unbuildable' && fault.file.imports.length > 0 ? await revert([fault], true) : alone);
   }

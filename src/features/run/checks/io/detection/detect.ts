@@ -331,5 +331,6 @@ export async function detectChecks(
  * tests.
  */
 function guessPurpose(command: string): string {
+  if (/^(?:npm|pnpm|yarn|bun) (?:run )?build$/.test(command)) return 'build';
   return /lint|type-?check/i.test(command) && !/test|spec/i.test(command) ? 'lint' : 'test';
 }

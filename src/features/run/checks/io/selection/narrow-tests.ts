@@ -79,15 +79,16 @@ const RUNNERS: readonly Runner[] = [
 
 /**
  * Returns the check's command restricted to those of `files` that it runs. Returns null if it runs none of them, already names
- * exactly those, or cannot be parsed.
+ * exactly those, or cannot be parsed. It is `known` to run some files, which only its configuration may select.
  */
-export function narrowToFiles(check: Check, files: readonly string[], untilFailure: boolean): string | null {
+export function narrowToFiles(check: Check, files: readonly string[], untilFailure: boolean, known?: Set<string>): string | null {
   if (MAVEN.test(check.command)) {
     const classes = files.flatMap((file) => (isWithin(file, check.directory) ? (MAVEN_TEST_CLASS.exec(file)?.[1] ?? []) : []));
     return narrowMaven(check.command, classes);
   }
   const parsed = parse(check.command);
-  if (parsed === null) return narrow(check, testFiles(check, files) ?? [], { untilFailure });
+  const isRun = (file: string): boolean => known?.has(file) === true || testFiles(check, [file])?.length === 1;
+  if (parsed === null) return narrow(check, files.filter(isRun), { untilFailure });
   const { runner, start, options, targets } = parsed;
   const prefix = check.directory === '' ? '' : `${check.directory}/`;
   const own = files.filter((file) => file.startsWith(prefix) && runner.testFile.test(file));
@@ -100,17 +101,18 @@ export function narrowToFiles(check: Check, files: readonly string[], untilFailu
 
 /** Returns the check restricted to the tests that have this state in its verdict, or to their files. Returns null if it cannot be. */
 export function narrowToTests(check: work.CheckSpec, verdict: Verdict, state: 'fail' | 'skip'): work.CheckSpec | null {
-  const command = commandForTests(check, testsInState(verdict, state), verdict.files);
+  const command = commandForTests(check, testsInState(verdict, state), filesOfTests(verdict, check.directory));
   return command === null ? null : { ...check, command };
 }
 
-/** Returns the file that a name such as `a.test.js > adds` or `test_a.py::test_adds` starts with, or null. */
-export function fileInTestName(name: string): string | null {
-  return /^(\S+?\.\w+)(?: > |::)/.exec(name)?.[1] ?? null;
+/** Maps each test to its file, where the runner reports it or a name such as `a.test.js > adds` starts with it. */
+export function filesOfTests({ tests, files }: work.CheckVerdict, directory: string): Map<string, string> {
+  const named = Object.keys(tests ?? {}).flatMap((test) => [...test.matchAll(/^\S+?\.\w+(?= > |::)/g)]);
+  return new Map(files ? Object.entries(files) : named.map((match) => [match.input, posix.join(directory, match[0])]));
 }
 
-function commandForTests(check: Check, tests: readonly string[], files: Verdict['files']): string | null {
-  const { command, directory } = check;
+function commandForTests(check: Check, tests: readonly string[], files: ReadonlyMap<string, string>): string | null {
+  const { command } = check;
   if (tests.length === 0 || tests.length > NAMES_MAX) return null;
   if (MAVEN.test(command))
     return narrowMaven(
@@ -121,15 +123,14 @@ function commandForTests(check: Check, tests: readonly string[], files: Verdict[
   if (CARGO.test(command))
     return tests.every((test) => /^[\w:]+$/.test(test)) ? `${command} -- --exact ${tests.join(' ')}` : null;
   const parsed = parse(command);
-  const named = tests.flatMap((test) => fileInTestName(test) ?? []).map((file) => posix.join(directory, file));
-  const paths = files === undefined ? named : tests.flatMap((test) => files[test] ?? []);
-  if (parsed?.runner.named === undefined) return narrowToFiles(check, [...new Set(paths)], false);
+  const paths = new Set(tests.flatMap((test) => files.get(test) ?? []));
+  if (parsed?.runner.named === undefined) return narrowToFiles(check, [...paths], false, paths);
   return [parsed.start, ...[...parsed.options, ...parsed.runner.named(tests)].map(shellWord)].join(' ');
 }
 
 /**
- * Returns those of the test files that the check may load, and whether it is known to run each of them, in a process apart from
- * the other tests. A command that is not understood, or that names a parent directory, may load any file.
+ * Returns those of the test files that the check may load, and whether it runs each of them in a process apart from the other
+ * tests. A command that is not understood, or that names a parent directory, may load any file.
  */
 export function loadedTestFiles(check: Check, files: readonly string[]): { files: string[]; areIsolated: boolean } {
   const unknown = { files: [...files], areIsolated: false };
@@ -137,18 +138,13 @@ export function loadedTestFiles(check: Check, files: readonly string[]): { files
   const inside = files.filter((file) => isWithin(file, check.directory));
   const parsed = parse(check.command);
   if (parsed !== null) {
-    const { runner, targets } = parsed;
-    const own = inside.filter((file) => file.endsWith(runner.isIsolated === true ? '.go' : '.py'));
-    const prefixLength = check.directory === '' ? 0 : check.directory.length + 1;
-    const isRun = (file: string): boolean =>
-      runner.testFile.test(file) && runner.selects(targets, runner.target(file.slice(prefixLength)));
-    return { files: own, areIsolated: runner.isIsolated === true && own.every(isRun) };
+    const { isIsolated = false } = parsed.runner;
+    return { files: inside.filter((file) => file.endsWith(isIsolated ? '.go' : '.py')), areIsolated: isIsolated };
   }
   const runner = runnerOf(check);
   if (runner === null) return unknown;
   const own = inside.filter((file) => /\.[cm]?[jt]sx?$/.test(file));
-  const isIsolating = ISOLATING_RUNNER.test(runner) && !/isolat/.test(check.command);
-  return { files: own, areIsolated: isIsolating && testFiles(check, own)?.length === own.length };
+  return { files: own, areIsolated: ISOLATING_RUNNER.test(runner) && !/isolat/.test(check.command) };
 }
 
 function narrowMaven(command: string, classes: readonly string[]): string | null {

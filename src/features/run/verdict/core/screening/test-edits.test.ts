@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { onlyAddsTests } from './test-edits.ts';
+import { mayChangeSharedState, onlyAddsTests } from './test-edits.ts';
 
 const JS = "import { a } from './a.js';\ntest('a', () => {\n  assert(a());\n});\n";
 const PY = 'def test_a():\n    assert a()\n';
@@ -18,4 +18,24 @@ it.each<[string, string | null, string | null, boolean]>([
   ['testdata/a.json', '1\n2\n', '1\n', false],
 ])('%s, case %#', (path, before, after, expected) => {
   expect(onlyAddsTests(path, before, after)).toBe(expected);
+});
+
+it.for([
+  ['    assert fee.total(2) == 4', false],
+  ['    cache = Cache(2)\n    cache[1] = 2\n    self.assertEqual(cache[1], 2)', false],
+  ['    with pytest.raises(ValueError):\n        total(-1)', false],
+  ["it('adds', () => {\n  const sum = add(1, 2);\n  expect(sum).toBe(3);\n});", false],
+  ['    fee.RATE = 1', true],
+  ['    alias = fee\n    alias.RATE = 1', true],
+  ['    fee.RATES.update(a=1)', true],
+  ['    set_rate(1)', true],
+  ['    assert set_rate(1) is None', true],
+  ['import repair', true],
+  ['_ = set_rate(1)', true],
+  ["    sys.modules['fee'] = fake", true],
+  ["    mock = patch('fee.total').start()", true],
+  ["it('adds', () => { require('../fee').rate = 1; });", true],
+  ["import '../repair.js';", true],
+])('tells whether %j may change shared state: %s', ([lines, expected]) => {
+  expect(mayChangeSharedState(lines, lines)).toBe(expected);
 });

@@ -34,3 +34,25 @@ export function onlyAddsTests(path: string, before: string | null, after: string
   }
   return matchedLines === old.length;
 }
+
+const SHARED_SETUP = /^(?:before|after)(?:Each)?\(|\bglobal(?:This)?\.\w+ *=[^=]|^(?:pytest_plugins|def load_tests)\b/m;
+const PATCHES =
+  /\b(?:setattr|delattr|__dict__|globals|exec|eval|reload|MonkeyPatch|Object\.(?:assign|define\w+)|Reflect|stub|scope|open|write_\w+|set_\w+|set(?!Up)[A-Z]\w+|register\w*|configure\w*)\b|\.start\(\)|^\s*import ['"]/m;
+const EXPECTED_ERROR = /^\s*with .*[rR]aises.*\n.*/gm;
+/** The first name of a statement that calls, indexes or assigns to something. */
+const SUBJECT = /(?:^|[;:{]|=>)[ \t]*(?:(?:await|del|delete) +)?([A-Za-z_$][\w$]*)[.[(]/gm;
+const FRAMEWORK = /^(?:self|this|t|assert\w*|expect|it|test|describe|context|done|pytest|monkeypatch|print|console)$/;
+/** A variable that is initialised by a literal or a constructor, and so is no alias of a shared object. */
+const OWN_OBJECT = /^[ \t]+(?:(?:const|let|var) +)?(\w+) *= *(?:new |[[{]|(?:\w+\.)*[A-Z]\w*[([])/gm;
+const TOP_LEVEL_CALL = /^(?:(?:const|let|var) +)?\w+ *=(?! *require\().*\(/m;
+
+/** Whether the `edited` lines of a test file may change state that other files in its process see. */
+export function mayChangeSharedState(edited: string, file: string): boolean {
+  if (SHARED_SETUP.test(file) || PATCHES.test(edited) || TOP_LEVEL_CALL.test(edited)) return true;
+  // A name that is imported and never used is there for its side effects.
+  if ([...edited.matchAll(/^(?:from|import) .*\b(\w+)$/gm)].some(([, name]) => file.split(name!).length === 2)) return true;
+  const own = new Set([...file.matchAll(OWN_OBJECT)].map(([, name]) => name));
+  return [...edited.replaceAll(EXPECTED_ERROR, '').matchAll(SUBJECT)].some(
+    ([, name]) => !FRAMEWORK.test(name!) && !own.has(name),
+  );
+}

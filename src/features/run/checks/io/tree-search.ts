@@ -1,5 +1,7 @@
 /** Searches the files of a git tree. */
-import { git, type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { git, type GitIo, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
+
+export type RepositoryTree = Readonly<Record<'repository' | 'tree', string>>;
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -9,7 +11,7 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
  */
 export async function grepTree(
   io: GitIo,
-  { repository, tree }: { readonly repository: string; readonly tree: string },
+  { repository, tree }: RepositoryTree,
   options: readonly string[],
   globs: readonly string[],
 ): Promise<string[] | null> {
