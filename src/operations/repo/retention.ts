@@ -1,6 +1,7 @@
 /** Removes runs: one on request, or all that are old enough. A `Site` is the repository with its paths (`places`) and halts. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeTree } from '../../shared/workspace/repository/remove-tree.ts';
 import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
@@ -73,7 +74,7 @@ export async function dropRun(
   new PolicyFiles(site.places.home).forgetDecisions(run);
   // The run's spending still counts towards the daily budget, whose database is `places.money`.
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
-  await rm(site.places.workspaces(run), { recursive: true, force: true });
+  await removeTree(site.places.workspaces(run));
   await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
   // Tell the witness that this ledger was deleted on purpose.

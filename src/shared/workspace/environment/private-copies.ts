@@ -121,7 +121,8 @@ export class PrivateCopies {
   reclaim(): void {
     for (const modules of this.#lent) {
       const path = join(this.#checkout.clone, modules);
-      if (realPath(path) !== path) continue;
+      // A program may have replaced the directory, or removed its permissions.
+      if (realPath(path) !== path || (statSync(path).mode & 0o700) !== 0o700) continue;
       // A cache may hold the code of a reproduction, which no agent may read.
       for (const name of namesIn(path)) if (TOOL_CACHES.has(name)) removeAll(join(path, name));
       move(path, join(this.#set, 'tree', modules));
