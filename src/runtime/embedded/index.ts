@@ -112,7 +112,7 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
-export { entryAt, namesIn, realPath, removeAll, within } from './paths.ts';
+export { entryAt, move, namesIn, realPath, removeAll, within } from './paths.ts';
 export { KNOWN_TOKEN, secretsIn } from './secrets/classify.ts';
 export { masked, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';

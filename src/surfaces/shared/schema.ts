@@ -46,7 +46,7 @@ const Verdict = Type.Object(
     findings: Count,
     durationMs: Count,
     cached: described('True if the result was reused from an identical tree.', Type.Boolean()),
-    notCompared: described('For a check that does not pass: what could hide a new failure.', Type.Optional(Text)),
+    notCompared: described('What could hide a new failure.', Type.Optional(Text)),
   },
   closed,
 );

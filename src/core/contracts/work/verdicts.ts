@@ -64,7 +64,7 @@ export interface VerdictSummary {
   readonly failed: number;
   readonly skipped: number;
   readonly findings: number;
-  /** For a check that does not pass: what could hide a new failure. Absent if nothing could. */
+  /** What could hide a new failure. Absent if nothing could. */
   readonly notCompared?: string;
   readonly durationMs: number;
   readonly cached: boolean;

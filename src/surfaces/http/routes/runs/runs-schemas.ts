@@ -80,7 +80,7 @@ export const Verdicts = Type.Array(
       findings: Count,
       durationMs: Count,
       cached: Type.Boolean({ description: 'Whether the result was reused from an identical tree' }),
-      notCompared: Type.Optional(Type.String({ description: 'For a check that does not pass: what could hide a new failure' })),
+      notCompared: Type.Optional(Type.String({ description: 'What could hide a new failure' })),
     },
     { title: 'CheckVerdict' },
   ),
