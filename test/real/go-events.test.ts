@@ -14,7 +14,7 @@ const ORDINARY = {
   ...MODULE,
   'a/a_test.go': source(
     ['fmt', 'strings'],
-    String.raw`func TestPass(t *testing.T) { t.Log("hidden"); fmt.Println("--- FAIL: TestPrinted (0.00s)") }
+    String.raw`func TestPass(t *testing.T) { t.Log("hidden"); fmt.Println("--- PASS: TestPrinted (0.00s)") }
 func TestTable(t *testing.T) {
   t.Log("before")
   t.Run("good", func(t *testing.T) { t.Log("hidden") })
@@ -81,9 +81,9 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
         'late/a_test.go': source(['os'], 'func TestA(t *testing.T) {}\nfunc TestMain(m *testing.M) { m.Run(); os.Exit(1) }'),
       });
       expect(verdict.findings).toEqual([
+        'error outside a test in m/late: the test program failed',
         unloadable('m/build'),
         unloadable('m/early'),
-        'm/late: it failed outside its tests',
         unloadable('m/vet'),
       ]);
     });
@@ -92,7 +92,7 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
       ['panics', [], 'panic(1)', ''],
       ['exits', ['os'], 'os.Exit(1)', ''],
       ['times out', ['time'], 'time.Sleep(time.Hour)', '-timeout 2s'],
-    ])('fails a test that %s, and reports the rest as missing', async ([, imports, code, flags]) => {
+    ] as const)('fails a test that %s, and reports the rest as missing', async ([, imports, code, flags]) => {
       const tests = `func TestA(t *testing.T) { t.Parallel() }\nfunc TestB(t *testing.T) { ${code} }\nfunc TestC(t *testing.T) {}`;
       const verdict = await run(`go test ${flags} .`, { ...MODULE, 'a_test.go': source(imports, tests) }, false);
       expect(verdict.tests).toEqual({ 'm TestB': 'fail' });

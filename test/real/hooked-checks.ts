@@ -48,9 +48,9 @@ export async function runHooked(command, files, env, isRepeatable = true) {
 /** Returns a function that edits a repository of `files`, and returns the report of `skein check`. */
 export function checkerOf(command, files, env) {
   const project = scratchProject({ git: true, files });
-  return async (edits) => {
+  return async (edits, flags = '') => {
     project.write({ ...files, ...edits });
-    const { stdout, stderr } = await project.run(`${env} skein check --check '${command}'`);
+    const { stdout, stderr } = await project.run(`${env} skein check --check '${command}' ${flags}`);
     expect(stdout, stderr).toContain('"verdict"');
     return JSON.parse(stdout);
   };

@@ -151,7 +151,7 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
         'test_a.A.test_5': 'pass',
         'test_a.C.test_1': 'skip',
       });
-      expect(verdict.findings).toEqual(['.: setUpClass (test_a.B) failed', unloadable('test_b.py')]);
+      expect(verdict.findings).toEqual([expect.stringContaining('setUpClass (test_a.B) failed'), unloadable('test_b.py')]);
       expect(verdict.report).toEqual({ unreached: ['test_a.B.test_1'], gaps: [] });
     });
 
@@ -175,6 +175,11 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
     expect(verdict.findings).toEqual([expect.stringContaining('coverage threshold')]);
   });
 
+  it("stays out of the project's coverage report", async () => {
+    const verdict = await runnerIn(FIRST)('coverage run -m pytest; coverage report --fail-under=100', THREE);
+    expect(verdict).toMatchObject({ status: 'green', report: COMPLETE });
+  });
+
   it('takes the last result of a repeated test', async () => {
     const files = { ...THREE, 'test_b.py': 'results = [1, 0]\ndef test_flaky(): assert results.pop()\n' };
     const verdict = await runnerIn(SECOND)('pytest --reruns 1', files);
@@ -196,7 +201,7 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
   it.for([
     ['python -I -m pytest', ''],
     [`PYTHONPATH=. ${FIRST}/pytest`, ''],
-    ['pytest', 'import os, sys\nsys.modules.get("_skein_events", os).listen_to_pytest = None\n'],
+    ['pytest', 'import os\nos.path.relpath = None\n'],
   ])('reads the text of `%s` where the hook is missing or fails', async ([command, conftest]) => {
     const verdict = await runnerIn(FIRST)(command, { ...THREE, 'conftest.py': conftest });
     expect(verdict.tests).toEqual(THREE_STATES);
@@ -220,7 +225,7 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
 
     it('verifies a fix that logs with log_cli, and rejects a crash', async () => {
       const check = checker('pytest -o log_cli=true');
-      const fixed = await check(calc('logging.warning("slow") or 1', '2'));
+      const fixed = await check(calc('logging.warning("slow") or 1', '2'), '--require verified');
       expect(fixed).toMatchObject({ verdict: 'passed', verifiedBy: [expect.stringMatching(/test_calc.py::test_1$/)] });
       expect(await check(calc('0', 'os.abort()'))).toMatchObject({ verdict: 'rejected' });
     });

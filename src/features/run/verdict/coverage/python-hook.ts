@@ -12,13 +12,12 @@
  * If the project runs coverage.py, as with pytest-cov, the hook also has it write a report of the changed files to `REPORTS`.
  */
 
-/** Expects `ROOT`, `LOG`, `REPORTS` and `FILES`, a list of (path, changed lines). */
+/** Expects `HERE`, `ROOT`, `LOG`, `REPORTS` and `FILES`, a list of (path, changed lines). */
 export const TRACER: string = String.raw`
 import atexit, os, sys
 # Tests replace functions of os with mocks, and close descriptors that they do not know.
 from posix import close, getcwd, open as open_fd, stat, write
 
-HERE = os.path.dirname(__file__)
 APPEND = os.O_WRONLY | os.O_APPEND
 # Finding the current test is slow, so it is given up for a file whose changed lines run more often than this.
 LOOKUPS_MAX = 20000
@@ -228,7 +227,7 @@ def report_coverage_py():
         os.chdir(START)
         coverage = module.Coverage()
         # A data file from before the check describes other code.
-        if stat(coverage.get_option("run:data_file")).st_ctime < stat(__file__).st_ctime:
+        if stat(coverage.get_option("run:data_file")).st_ctime < stat(HERE + "/sitecustomize.py").st_ctime:
             return
         coverage.load()
         measured = {identity(path) for path in coverage.get_data().measured_files()}

@@ -20,7 +20,7 @@ export async function pythonCollector({ root, directory, files }: CollectorInput
     FILES: files.map(({ path, text, lines }) => [path, statementLines(text, lines)]),
   };
   const constants = Object.entries(settings).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
-  const preload = await preloadInPython(directory, '_skein_coverage', constants.join('') + TRACER, VERSIONED_PROGRAMS);
+  const preload = await preloadInPython(directory, constants.join('') + TRACER, VERSIONED_PROGRAMS);
   await writeFile(log, '');
   // Rewriting the check's own PYTHONPATH keeps the hook for programs that are not on PATH.
   const needsNoQuotes = /^[\w./-]+$/.test(hook);

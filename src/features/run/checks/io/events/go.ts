@@ -9,11 +9,14 @@ export const installGoHook: InstallHook = async (directory, events) => {
   const program = join(directory, 'go-test.cjs');
   await writeFile(program, `const EVENTS = ${JSON.stringify(events)};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`);
   const node = singleQuoted(process.execPath);
-  // The check's NODE_OPTIONS are meant for its own programs.
-  const script = `case "$1 $2 $3 " in 'test '* | -C*' test '*)
+  // The check's NODE_OPTIONS are meant for its own programs. gotestsum's reruns would look like further tests.
+  const script = `case "\${0##*/} $* " in
+gotestsum*' --rerun-fails'*) ;;
+gotestsum*) PATH=$skein_bin:$PATH exec "$(command -v gotestsum)" "$@" ;;
+'go test '* | 'go -C'*' test '*)
   [ -z "$${INSIDE_RUNNER}" ] && [ -x ${node} ] && set -- "$NODE_OPTIONS" "$@" && NODE_OPTIONS= exec ${node} ${singleQuoted(program)} "$@"
 esac`;
-  return shimPrograms(directory, ['go'], script);
+  return shimPrograms(directory, ['go', 'gotestsum'], script);
 };
 
 const ARGUMENTS = String.raw`
@@ -65,7 +68,7 @@ function report(run, { Action, Package: file, Test, Output = '' }) {
   run.isDone = true;
   if (Action !== 'fail') return;
   if (run.states.size === 0) return emit('load-error', { file });
-  if (run.error || !run.states.has('fail')) emit('error', { file, message: run.error ?? 'it failed outside its tests' });
+  if (run.error || !run.states.has('fail')) emit('error', { file, message: run.error ?? 'the test program failed' });
   if (flags.failfast) emit('gap', { what: 'the Go tests after the first failure' });
   else if (!run.isComplete) emit('gap', { what: 'the tests after the crash in ' + file });
 }

@@ -191,7 +191,7 @@ export const PYTHON_RUNNER_HOOKS: string = String.raw`${REPORTING}${PYTEST}${UNI
 def tox_request(original, request, *arguments, **options):
     original(request, *arguments, **options)
     env = request.env = dict(getattr(request, "env", {}))
-    env["PYTHONPATH"] = ":".join(filter(None, [os.path.dirname(__file__), env.get("PYTHONPATH")]))
+    env["PYTHONPATH"] = ":".join(filter(None, [HERE, env.get("PYTHONPATH")]))
 
 HOOKS = {
     "_pytest.config": ("", "_prepareconfig", pytest_prepare),

@@ -1,5 +1,5 @@
 /** Loads hooks into the Python processes of a check. A Python that ignores PYTHONPATH, as with `-I`, runs without them. */
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { writeSitecustomize } from '../../../../../shared/workspace/environment/sitecustomize.ts';
@@ -10,14 +10,13 @@ import { shimPrograms } from './shims.ts';
 const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv'];
 
 export const installPythonHook: InstallHook = (directory, events) =>
-  preloadInPython(directory, '_skein_events', `EVENTS = ${JSON.stringify(events)}${PYTHON_RUNNER_HOOKS}`);
+  preloadInPython(directory, `EVENTS = ${JSON.stringify(events)}${PYTHON_RUNNER_HOOKS}`);
 
-/** Writes the module to `directory`/hook, and returns shell commands after which Python 3.6 or later imports it at startup. */
-export async function preloadInPython(directory: string, name: string, code: string, aliases: string[] = []): Promise<string> {
+/** Writes `code` to `directory`/hook, and returns shell commands after which Python 3.6 or later runs it at startup. */
+export async function preloadInPython(directory: string, code: string, aliases: string[] = []): Promise<string> {
   const hook = join(directory, 'hook');
   await mkdir(hook);
-  await writeFile(join(hook, `${name}.py`), code);
-  await writeSitecustomize(hook, `try:\n    import ${name}\nexcept Exception:\n    pass`);
+  await writeSitecustomize(hook, code);
 
   // A check may set its own PYTHONPATH, so the shims restore the hook.
   const prepend = `export PYTHONPATH=${singleQuoted(hook)}"\${PYTHONPATH:+:$PYTHONPATH}"`;

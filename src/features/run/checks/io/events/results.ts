@@ -89,7 +89,8 @@ function listTests({ runner, events }: Invocation, source: string, clean: Clean)
     .map((test) => ({ ...test, file: runner === 'go' ? '' : clean(test.file), name: inSource(source, clean(test.name)) }));
 }
 
-function listErrors({ directory, events }: Invocation, clean: Clean): string[] {
+function listErrors(run: Invocation, clean: Clean): string[] {
+  const { runner, directory, events } = run;
   const errors = events.flatMap((event) => {
     // Runners print the path of such a file relative to their own directory.
     if (event.type === 'load-error') return loadFailure(clean(relative(event.file || directory, [directory])));
@@ -97,6 +98,7 @@ function listErrors({ directory, events }: Invocation, clean: Clean): string[] {
     const message = clean(event.message).split('\n')[0]!.slice(0, MESSAGE_MAX);
     return errorOutsideTests(clean(event.file || directory), maskVaryingParts(message));
   });
+  if (hasEvent(run, 'test') && !hasEvent(run, 'end')) errors.push(errorOutsideTests(clean(directory), `${runner} ended early`));
   // One more test that triggers a known error adds no error.
   return [...new Set(errors)];
 }

@@ -5,20 +5,20 @@ import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 
 /**
  * Returns shell commands after which each of the installed programs `names` first runs `script`, which may change the arguments
- * and the environment.
+ * and the environment. The directory of the shims, `$skein_bin`, is then no longer on PATH.
  */
 export async function shimPrograms(directory: string, names: readonly string[], script: string): Promise<string> {
   const bin = join(directory, 'bin');
   const shim = join(directory, 'shim');
   await mkdir(bin);
   const text = `#!/bin/sh
-bin=${singleQuoted(bin)}
-rest=":$PATH:"
+skein_bin=${singleQuoted(bin)}
+skein_rest=":$PATH:"
 while :; do
-  case $rest in *":$bin:"*) rest="\${rest%%":$bin:"*}:\${rest#*":$bin:"}" ;; *) break ;; esac
+  case $skein_rest in *":$skein_bin:"*) skein_rest="\${skein_rest%%":$skein_bin:"*}:\${skein_rest#*":$skein_bin:"}" ;; *) break ;; esac
 done
-rest=\${rest#:}
-PATH=\${rest%:}
+skein_rest=\${skein_rest#:}
+PATH=\${skein_rest%:}
 ${script}
 exec "\${0##*/}" "$@"
 `;

@@ -14,13 +14,13 @@ const STRING_ABOUT_TESTS = new RegExp(String.raw`["'\`/][^"'\`]*(${RUNNERS}|(?<!
 const DETECTIONS: readonly (readonly [file: RegExp, line: RegExp])[] = [
   [
     /./,
-    /([eE]nv\w*|var(_os)?)\b.{0,30}\b(PYTEST_\w+|JEST_WORKER_ID|VITEST\w*|NODE_TEST_CONTEXT|NODE_V8_COVERAGE|RUST_TEST_\w+|NEXTEST\w*|(IS_|UNDER_|IN_|GO_)TEST(ING)?|TESTING|TEST_MODE)\b|["'](PYTEST_\w+|JEST_WORKER_ID|VITEST\w*)["'] in\b/,
+    /([eE]nv\w*|var(_os)?)\b.{0,30}\b(PYTEST_\w+|SKEIN_INSIDE_RUNNER|JEST_WORKER_ID|VITEST\w*|NODE_TEST_CONTEXT|NODE_V8_COVERAGE|RUST_TEST_\w+|NEXTEST\w*|(IS_|UNDER_|IN_|GO_)TEST(ING)?|TESTING|TEST_MODE)\b|["'](PYTEST_\w+|SKEIN_INSIDE_RUNNER|JEST_WORKER_ID|VITEST\w*)["'] in\b/,
   ],
   [/./, /(_ENV|\bMODE|\bENV|npm_lifecycle_event)\b["'\])]{0,3}\s*(===?|!==?|\.equals\()\s*["'`]test(ing)?["'`]/],
   [/./, new RegExp(String.raw`^(?=.*\b(argv|execArgv|sys\.modules)\b).*["'\`/]_?(${RUNNERS})\b`)],
   [/[jt]sx?$/, /\btypeof \(?((globalThis|global|window)\.)?(jest|vi|describe|beforeEach|afterEach)\)? [!=]=|\b__vitest_\w+/],
   [/[jt]sx?$/, /\b(globalThis|global|window)( as \w+\))?\.(jest|vi|describe|expect|__coverage__)\b|\bimport\.meta\.env\.TEST\b/],
-  [/\.py$/, /\b_called_from_test\b|\b_skein_coverage\b|["']test["'] (not )?in sys\.argv/],
+  [/\.py$/, /\b_called_from_test\b|["']test["'] (not )?in sys\.argv/],
   [/\.go$/, /\btesting\.(Testing|CoverMode)\(\)|\bLookup\("test\.|^(?=.*\bos\.(Args|Executable)\b).*"[^"]*[._-]test\b|"-test\./],
   [/\.rs$/, /\bcfg!\((\w+\()*(.*, )?test\b|#\[cfg\(not\((any\()?test\b/],
   [/\.(java|kt)$/, /\b(forName|getProperty|loadClass|startsWith|contains)\("[^"]*(junit|testng|surefire|gradle\.test)/],
