@@ -127,8 +127,10 @@ export async function setAsideNote(
     !(passesInCi(verdict.spec) || verdict.spec.source.endsWith(' scripts.build') || hasUsableTests(all))
   )
     return null;
-  const problem = await diagnosis.diagnose(verdict, verdict.spec);
-  const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
+  const hasFailedToBuild = verdict.spec.kind === 'build' && verdict.status === 'red';
+  const problem = await (hasFailedToBuild ? diagnosis.outsideCode(verdict) : diagnosis.diagnose(verdict, verdict.spec));
+  const failure = hasFailedToBuild ? `It fails on the base: ${verdict.cause}` : 'It fails here, so this machine differs from CI';
+  const why = problem === null ? failure : `${problem.cause}. ${problem.remedy}`;
   return `${verdict.check} does not judge changes until it passes. ${why}`;
 }
 

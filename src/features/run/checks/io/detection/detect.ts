@@ -30,25 +30,12 @@ import type { Tree } from './tree.ts';
 import { rustNeed, type UntestedSystem, untestedSystems } from './untested-systems.ts';
 import { workflowSteps } from './workflows.ts';
 
+/** `run` is the command. The default `source` is `skein.yaml checks`. */
+type ConfiguredCheck = Readonly<Partial<Omit<work.CheckSpec, 'command' | 'optional'>>> & { readonly run: string };
+
 export interface ChecksConfig {
   /** Replaces everything that would be detected. */
-  readonly checks?: readonly (
-    | string
-    | {
-        readonly name?: string;
-        readonly run: string;
-        readonly kind?: work.CheckSpec['kind'];
-        readonly directory?: string;
-        /** In milliseconds. */
-        readonly timeout?: number;
-        /** Glob of the JUnit XML reports that the check writes. */
-        readonly junit?: string;
-        readonly sarif?: string;
-        readonly sarifLevel?: NonNullable<work.CheckSpec['sarifLevel']>;
-        /** Where the user defined it. Default: `skein.yaml checks`. */
-        readonly source?: string;
-      }
-  )[];
+  readonly checks?: readonly (string | ConfiguredCheck)[];
   /** A shell command that prepares a fresh clone. */
   readonly setup?: string;
 }
@@ -163,7 +150,7 @@ export async function detectChecks(
 
   if (config.checks !== undefined) {
     for (const configured of config.checks) {
-      const check = typeof configured === 'string' ? { run: configured } : configured;
+      const check: ConfiguredCheck = typeof configured === 'string' ? { run: configured } : configured;
       const directory = (check.directory ?? '').replaceAll(/^\.?\/+|\/+$/g, '').replace(/^\.$/, '');
       const kindFromReport =
         check.junit !== undefined ? 'tests' : (check.sarif ?? check.sarifLevel) === undefined ? null : 'findings';
@@ -181,19 +168,9 @@ export async function detectChecks(
     }
   } else {
     // Add a check for each standard package script, such as `lint` and `test`. `scripts` can add further ones below.
-    const scripts =
-      packageManager === null
-        ? null
-        : scriptChecks(
-            packages,
-            await packagesToBuild(top, tree, packages),
-            packageManager,
-            files,
-            !(await hasReporters(tree)),
-            add,
-            unavailable,
-            notes,
-          );
+    const built = await packagesToBuild(top, tree, packages);
+    const nameTests = !(await hasReporters(tree));
+    const scripts = packageManager && scriptChecks(packages, built, packageManager, files, nameTests, add, unavailable, notes);
     const steps = await workflowSteps(tree, notes);
     const django = await djangoProjects(tree, files, steps);
     for (const { directory, command } of django) {
@@ -298,14 +275,8 @@ export async function detectChecks(
    * so a target is added only if the root has no other check of its kind.
    */
   async function addMakeAndJustChecks(): Promise<void> {
-    for (const [file, tool] of [
-      ['GNUmakefile', 'make'],
-      ['makefile', 'make'],
-      ['Makefile', 'make'],
-      ['justfile', 'just'],
-      ['Justfile', 'just'],
-      ['.justfile', 'just'],
-    ] as const) {
+    for (const file of ['GNUmakefile', 'makefile', 'Makefile', 'justfile', 'Justfile', '.justfile']) {
+      const tool = /just/i.test(file) ? 'just' : 'make';
       const text = files.has(file) ? await tree.readFile(file) : null;
       if (text === null) continue;
       const targets = ['lint', 'check', 'test'].filter((target) =>
