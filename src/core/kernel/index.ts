@@ -53,7 +53,7 @@ export { Lanes, type Priority } from './lanes.ts';
 export { HighChurnMap } from './high-churn-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS, parseDuration } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
-export { shellWord, singleQuoted } from './shell-quote.ts';
+export { SHELL_QUOTED, shellWord, singleQuoted, unquote } from './shell-quote.ts';
 // Import these from their files. Every process and thread loads this index, and few need them.
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';

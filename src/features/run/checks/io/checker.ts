@@ -15,7 +15,7 @@ import type { DependencyProblem } from '../../../../shared/workspace/environment
 import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/repository/checkout-pool.ts';
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
-import { redetectChecks, isDetected, treeOnDisk } from './detection/redetect.ts';
+import { redetectChecks, isDetected, type PlanOption, treeOnDisk } from './detection/redetect.ts';
 import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
 import { withPrerequisites } from './selection/static-checks.ts';
@@ -23,7 +23,7 @@ import { withServices } from './service-locks.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
 import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
 
-export interface CheckActivities {
+export interface CheckActivities extends PlanOption {
   /** The paths within the state directory. */
   readonly places: Places;
   /** Checks out the tree into a new directory that shares nothing writable with the repository. */
@@ -37,8 +37,6 @@ export interface CheckActivities {
   readonly services?: readonly string[];
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
-  /** Returns the run's base commit and the checks that were planned for it. */
-  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks'>) | undefined;
   /** The limits of one program that runs with a fault. */
   readonly eachAllowance?: work.Allowance | undefined;
   /** Marks the cached failures that this run produced. Default: the run's name, which must then be unique. */

@@ -18,7 +18,7 @@ export { detectForRun } from './detection/preflight.ts';
 export { runChecks } from './retry.ts';
 export { runPostinstall } from './postinstall.ts';
 export { runCheck, runInCheckout, type Checkout, type RunCheckOptions } from './run.ts';
-export { checksStyle, inspectsFiles, mayBuild, mayRunTests } from './detection/script.ts';
+export { checksStyle, inspectsFiles, mayBuild, mayRunTests, expandScript, programArgs } from './detection/script.ts';
 export { isSetAside } from './unusable.ts';
 export { textCache, verdictKey } from './verdict-cache.ts';
 export { type VerdictWithSpec, testsInState, type Verdict, readVerdicts } from './verdicts.ts';

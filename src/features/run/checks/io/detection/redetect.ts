@@ -8,7 +8,7 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { userPath } from '../../../../../shared/workspace/environment/env.ts';
 import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
 import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
-import type { Checks } from '../checker.ts';
+import type { Env } from '../../../../../shared/workspace/environment/query-tool.ts';
 import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';
@@ -18,6 +18,11 @@ const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
 const PROJECT_FILE_SOURCE =
   /(?:^|\/)(?:manage\.py|go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
+
+export interface PlanOption {
+  /** Returns the run's base commit and the checks that were planned for it. */
+  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks'>) | undefined;
+}
 
 /** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
 export function isDetected({ source }: work.CheckSpec): boolean {
@@ -32,7 +37,7 @@ export async function redetectChecks(
   checks: readonly work.CheckSpec[],
   tree: Tree,
   repository: string,
-  { env, options }: Checks,
+  { env, options }: { readonly env: Env; readonly options: PlanOption },
   io: GitIo,
 ): Promise<work.CheckSpec[]> {
   let found = (await detectChecks(repository, tree, {}, userPath(env), env)).checks;

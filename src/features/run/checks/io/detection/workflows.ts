@@ -115,7 +115,7 @@ export function markOrder(job: readonly Step[]): Step[] {
 
 function assignments(...scopes: unknown[]): string {
   return [...new Map(scopes.flatMap((scope) => Object.entries(table(scope))))]
-    .filter(([name, value]) => /^[A-Z_]\w*$/i.test(name) && typeof value !== 'object' && !/[${}\n]/.test(String(value)))
+    .filter(([name, value]) => /^[A-Z_]\w*$/i.test(name) && !/[${}\\]|^null$/.test(JSON.stringify(value)))
     .map(([name, value]) => `${name}=\${${name}-${shellWord(String(value))}} `)
     .join('');
 }
