@@ -75,3 +75,9 @@ describe('a failing check with no passing test', { timeout: 120_000 }, () => {
     expect(outcome(await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY))).toEqual([]);
   });
 });
+
+it('names a new error outside a test beside a known failure', { timeout: 120_000 }, async () => {
+  const { change } = await project(SUITE, ['node --test']);
+  const late = `import test from 'node:test';\ntest('starts', () => void setTimeout(() => { throw new Error('late'); }, 20));\n`;
+  expect(outcome(await change({ 'b.test.mjs': late }))).toContainEqual(expect.stringMatching(/^finding-added .*Error: late/));
+});

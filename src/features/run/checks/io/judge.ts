@@ -123,7 +123,9 @@ export class Judge {
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
-      else if (before !== undefined && !failsAsBefore(before, after)) review.push(...noPassReason(summarizeVerdict(after)));
+      else if (before !== undefined && after.persistent === undefined && !this.#failsAsBefore(before, after)) {
+        review.push(...noPassReason(summarizeVerdict(after)));
+      }
       // Unstable tests that failed every time with this change cannot be excused as flaky, so a person decides.
       for (const name of after.persistent ?? [])
         review.push({
@@ -167,6 +169,14 @@ export class Judge {
     return byName.some(({ rule }) => rule === 'test-failed') ? byName : found;
   }
 
+  /**
+   * Whether no test passed on the base either and no failure is new, as when tests were written ahead of the code. The repair of
+   * a check without a result only reveals its failures.
+   */
+  #failsAsBefore(before: VerdictWithSpec, after: Verdict): boolean {
+    return withoutResult(before, before.spec) === null ? summarizeVerdict(before).passed === 0 : this.#mends.has(after.check);
+  }
+
   #notFixedViolations(before: VerdictWithSpec | undefined, after: Verdict): readonly work.Violation[] {
     const all = this.#rule(before === undefined ? [] : [before], [after], this.unstable, [after.check]);
     return all.filter(({ rule }) => rule === 'not-mended');
@@ -188,10 +198,4 @@ export class Judge {
     const passed = testsInState(before, 'pass');
     return passed.length > 0 && passed.every((test) => after.tests?.[test] === 'pass');
   }
-}
-
-/** Whether no test passed on the base either and no more fail, as when tests were written ahead of the code. */
-function failsAsBefore(before: VerdictWithSpec, after: Verdict): boolean {
-  const { passed, failed } = summarizeVerdict(before);
-  return passed === 0 && summarizeVerdict(after).failed <= failed && withoutResult(before, before.spec) === null;
 }

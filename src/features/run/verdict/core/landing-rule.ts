@@ -95,7 +95,7 @@ function compareVerdicts(
 function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolean {
   if (after.status !== 'red' || (testCounts(before)?.passed ?? 0) === 0) return false;
   const counts = testCounts(after);
-  return counts === null || counts.passed + counts.failed === 0 || addedFindings(before, after).length > 0;
+  return counts === null || counts.passed + counts.failed === 0 || !addedFindings(before, after).every(isErrorOutsideTests);
 }
 
 function compareTests(
