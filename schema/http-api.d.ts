@@ -2296,6 +2296,8 @@ export interface components {
             readonly durationMs: number;
             /** @description Whether the result was reused from an identical tree */
             readonly cached: boolean;
+            /** @description What could hide a new failure */
+            readonly notCompared?: string;
         };
         readonly ClearCurrentValuesRequest: {
             /** @description A type such as shop.event.ticket.v1, or the name in it */

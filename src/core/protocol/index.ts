@@ -2,7 +2,14 @@
  * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
  * handshakes, halt orders, and ledger entries.
  */
-export { completionLabel, completionText, labelText, requirementsLeftText, requirementsTestedText } from './runs/completion.ts';
+export {
+  completionLabel,
+  completionText,
+  labelText,
+  requirementsLeftText,
+  requirementsTestedText,
+  comparisonNotes,
+} from './runs/completion.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';
 export {
   FLAG_KINDS,

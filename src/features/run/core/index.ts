@@ -132,6 +132,7 @@ export {
   failuresWithoutChange,
   remainingFailures,
   type ReproductionRun,
+  findInconclusive,
 } from '../verdict/core/reproduction-rules.ts';
 export { attemptCounts } from '../plan/core/attempt-counts.ts';
 export {

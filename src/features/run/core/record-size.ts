@@ -72,13 +72,11 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
     })),
     ...withoutFileList(task),
     landing: landing && { ...landing, ...withoutFileList(landing), violations: shortenViolations(landing.violations, 5, 500) },
-    verdicts: verdicts
-      .slice(0, VERDICTS_MAX)
-      .map((verdict) => ({
-        ...verdict,
-        cause: clip(verdict.cause, 80),
-        ...(verdict.notCompared && { notCompared: clip(verdict.notCompared, 80) }),
-      })),
+    verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({
+      ...verdict,
+      cause: clip(verdict.cause, 80),
+      ...(verdict.notCompared && { notCompared: clip(verdict.notCompared, 80) }),
+    })),
   };
 }
 
