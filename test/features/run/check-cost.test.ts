@@ -244,6 +244,9 @@ describe('previous tests', { timeout: 300_000 }, () => {
       expect(weakened).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
       const patched = await check({ 'fee.py': 'RATE = 2\nBASE = 1\n', ...first('fee.RATE = 1') });
       expect(patched.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
+      const tweak = 'RATE = 2\nBASE = 1\ndef tweak():\n    global RATE\n    RATE = 1\n';
+      const indirect = await check({ 'fee.py': tweak, ...first('assert fee.tweak() is None') });
+      expect(indirect.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
     },
   );
 });

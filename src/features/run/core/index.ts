@@ -19,6 +19,7 @@ export {
   IDENTITY_TRAILER,
   templateProblem,
   verdictText,
+  completionTrailer,
 } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { ATTEMPTS_MAX, clip } from './record-size.ts';
@@ -77,7 +78,7 @@ export {
   referencesTo,
 } from '../verdict/core/screening/ambiguous-files.ts';
 export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
-export { mayChangeSharedState, onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
+export { mayChangeSharedState, onlyAddsTests, hasMutableState } from '../verdict/core/screening/test-edits.ts';
 export { isToolConfig } from '../verdict/core/screening/tool-config.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';

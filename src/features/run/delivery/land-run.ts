@@ -17,7 +17,7 @@ import {
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { comparisonNotes, completionText } from '../../../core/protocol/runs/completion.ts';
-import { RECHECKED_TRAILER, oneLine, verdictText } from './core/commit-message.ts';
+import { RECHECKED_TRAILER, completionTrailer, verdictText } from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
@@ -349,6 +349,6 @@ function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], 
   return message
     .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
     .replace(/^Skein-Completion: .*(?:\nSkein-Requirements: .*)?$/m, (kept) =>
-      tree === null ? `Skein-Completion: ${oneLine(completionText(verdicts, []))}` : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
+      tree === null ? completionTrailer(completionText(verdicts, [])) : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
     );
 }

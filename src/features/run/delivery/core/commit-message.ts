@@ -109,6 +109,10 @@ export function defuseTrailers(text: string): string {
   return text.replace(/(skein)-(identity:)/gi, '$1 $2').replace(/^((?: {4})?skein-)/gim, ' $1');
 }
 
+export function completionTrailer(completion: string): string {
+  return `Skein-Completion: ${oneLine(completion)}`;
+}
+
 function verdictTrailers(
   { verdicts, later, verifiedBy, newTests, evidence, accepted }: CommitVerdict,
   approver: string | undefined,
@@ -118,7 +122,7 @@ function verdictTrailers(
   const left = requirementsLeftText(evidence);
   return [
     `Skein-Verdict: ${verdictText(verdicts, later)}`,
-    `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy, newTests, evidence))}`,
+    completionTrailer(completionText(verdicts, verifiedBy, newTests, evidence)),
     ...(left === '' ? [] : [`Skein-Requirements: ${left}`]),
     ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
   ];
@@ -137,7 +141,7 @@ function shortened(text: string, max: number): string {
         .trimEnd()}...`;
 }
 
-export function oneLine(text: string): string {
+function oneLine(text: string): string {
   return defuseTrailers(printable(text, false)).replace(/ +/g, ' ').trim();
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { mayChangeSharedState, onlyAddsTests } from './test-edits.ts';
+import { hasMutableState, mayChangeSharedState, onlyAddsTests } from './test-edits.ts';
 
 const JS = "import { a } from './a.js';\ntest('a', () => {\n  assert(a());\n});\n";
 const PY = 'def test_a():\n    assert a()\n';
@@ -38,4 +38,17 @@ it.for([
   ["import '../repair.js';", true],
 ])('tells whether %j may change shared state: %s', ([lines, expected]) => {
   expect(mayChangeSharedState(lines, lines)).toBe(expected);
+});
+
+it.for([
+  ['RATE = 1\ndef total(n):\n    fee = n * RATE\n    return fee\n', false],
+  ['class Cache:\n    def put(self, key):\n        self.data[key] = 1\n', false],
+  ['const RATE = 1;\nexports.total = (n) => n * RATE;\n', false],
+  ['RATE = 2\ndef tweak():\n    global RATE\n    RATE = 1\n', true],
+  ["RATES = {}\ndef tweak():\n    RATES['a'] = 1\n", true],
+  ['import fee\ndef tweak():\n    fee.RATES.update(a=1)\n', true],
+  ['let rate = 2;\nexports.tweak = () => (rate = 1);\n', true],
+  ['exports.tweak = function () { exports.rate -= 1; };\n', true],
+])('tells whether the module %j has mutable state: %s', ([source, expected]) => {
+  expect(hasMutableState(source)).toBe(expected);
 });

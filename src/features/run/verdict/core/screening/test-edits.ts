@@ -56,3 +56,19 @@ export function mayChangeSharedState(edited: string, file: string): boolean {
     ([, name]) => !FRAMEWORK.test(name!) && !own.has(name),
   );
 }
+
+const MODULE_NAME = /^(?:export +)?(?:(?:const|let|var|class|import|from \S+ import) +(\w+)|(\w+) *[=:])/gm;
+const ALWAYS_SHARED = ['cls', 'exports', 'module', 'process', 'global', 'globalThis'];
+/** The first name of a statement inside a function that assigns to it or mutates a collection. */
+const MUTATED =
+  /(?:^[ \t]|[;:{]|=>)[ \t(]*(\w+)(?:\.\w+|\[[^\]\n]*\])*(?: *[-+*/|&?]{0,2}=(?![=>])|\+\+|--|\.(?:update|append|extend|push|set|setdefault|add|pop|clear|delete|remove)\()/gm;
+
+/** Whether a function of this module may change state that outlasts its call. */
+export function hasMutableState(source: string): boolean {
+  if (/\bglobal \w|\b(?:globals|setattr)\(/.test(source)) return true;
+  const shared = new Set([
+    ...ALWAYS_SHARED,
+    ...[...source.matchAll(MODULE_NAME)].map(([, declared, assigned]) => declared ?? assigned),
+  ]);
+  return [...source.matchAll(MUTATED)].some(([, name]) => shared.has(name));
+}
