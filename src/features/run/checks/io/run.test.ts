@@ -131,6 +131,13 @@ describe('what an ended check means', () => {
       'red',
       /flat\.gone/,
     ],
+    [
+      'a part that an installed Python package lacks',
+      {},
+      "ModuleNotFoundError: No module named 'django.https'",
+      'unavailable',
+      /no module django\.https: correct the import/,
+    ],
     ['a package that is installed and broken', {}, "Error: Cannot find module 'there/lib/x'", 'red', /Cannot find module/],
     [
       'a file of the repository that is gone',

@@ -268,11 +268,11 @@ async function findStartFailure(
     const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
     if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed)))
       return `the package ${needed} is not installed`;
-    const imported = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)/.exec(text)?.[1];
+    const [, imported, part = ''] = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
     if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported)))
       return (await hasModule(join(clone, spec.directory, 'src'), imported))
         ? `the repository's own package ${imported} is not installed: pip install -e .`
-        : `Python has no module ${imported}: install it in the virtual environment`;
+        : `Python has no module ${imported}${part}: ${part === '' ? '' : 'correct the import, or '}install it in the virtual environment`;
   }
   return null;
 }
