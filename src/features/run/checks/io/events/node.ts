@@ -20,7 +20,7 @@ export const installNodeHook: InstallHook = async (directory, events) => {
 case "$NODE_OPTIONS $* " in *' --permission '* | *' --experimental-permission '*)
   NODE_OPTIONS=\${NODE_OPTIONS%%${word}*}\${NODE_OPTIONS#*${word}} ;;
 esac`;
-  return `${await shimPrograms(directory, ['node'], script)}${add}; `;
+  return `${await shimPrograms(directory, ['node', 'which'], script)}${add}; `;
 };
 
 /** Plain JavaScript for any Node that a project may use. It holds on to the functions that tests may replace. */

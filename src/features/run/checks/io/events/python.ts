@@ -7,7 +7,7 @@ import type { InstallHook } from './protocol.ts';
 import { PYTHON_RUNNER_HOOKS } from './python-runners.ts';
 import { shimPrograms } from './shims.ts';
 
-const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv'];
+const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv', 'which'];
 
 export const installPythonHook: InstallHook = (directory, events) =>
   preloadInPython(directory, `EVENTS = ${JSON.stringify(events)}${PYTHON_RUNNER_HOOKS}`);

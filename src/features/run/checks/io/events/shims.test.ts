@@ -1,0 +1,32 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { withRunnerHooks } from './hooks.ts';
+
+async function expectSameOutput(command) {
+  const temp = mkdtempSync(join(tmpdir(), 'shims-'));
+  onTestFinished(() => rmSync(temp, { recursive: true }));
+  writeFileSync(join(temp, 'pytest'), '#!/usr/bin/env python3\nimport sys\nprint(__name__, sys.argv)\n', { mode: 0o755 });
+  const env = { PATH: `${temp}:${process.env.PATH}` };
+  const run = async (line) => execFileSync('/bin/sh', ['-c', line], { env, encoding: 'utf8' });
+
+  const { result } = await withRunnerHooks({ kind: 'tests', command }, temp, run);
+  expect(result).toBe(await run(command));
+}
+
+it('starts the same program if its caller has cleared PATH', async () => {
+  await expectSameOutput('env -i "$(command -v node)" -p process.execPath');
+});
+
+it('lets which find the real programs', async () => {
+  await expectSameOutput('which node pytest || true');
+});
+
+it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
+  'lets Python run the script that was looked up (needs pytest)',
+  async () => {
+    await expectSameOutput('python3 "$(command -v pytest)" -x');
+  },
+);
