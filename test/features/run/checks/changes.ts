@@ -88,7 +88,7 @@ export async function project(
     against = last!.result.next ?? against;
     repository.git(['read-tree', '--reset', '-u', tip]);
   }
-  return { repository, baseline, change, land, started };
+  return { repository, baseline, change, land, started, io };
 }
 
 /** What a result says, in the form that tests compare. */

@@ -81,3 +81,15 @@ it('names a new error outside a test beside a known failure', { timeout: 120_000
   const late = `import test from 'node:test';\ntest('starts', () => void setTimeout(() => { throw new Error('late'); }, 20));\n`;
   expect(outcome(await change({ 'b.test.mjs': late }))).toContainEqual(expect.stringMatching(/^finding-added .*Error: late/));
 });
+
+it('renews a baseline that was read from text', { timeout: 120_000 }, async () => {
+  const { baseline, change, io } = await project(SUITE, ['node --test']);
+  const [{ report: _report, files: _files, ...verdict }] = JSON.parse(String(await io.blobs.get(baseline.blob)));
+  const fromText = [{ ...verdict, tests: { ...verdict.tests, 'a printed line': 'pass' } }];
+  const result = await change(
+    { 'notes.txt': 'new\n' },
+    { ...SOURCE_ONLY, baseline: await io.blobs.put(JSON.stringify(fromText)) },
+  );
+  expect(outcome(result)).toEqual([]);
+  expect(result.verdicts[0].notCompared).toBeUndefined();
+});

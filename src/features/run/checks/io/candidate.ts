@@ -22,6 +22,7 @@ import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
 import { classifyCommand } from './detection/script.ts';
+import { renewTextBaseline } from './text-baselines.ts';
 import { Diagnosis } from './unusable.ts';
 import {
   type VerdictWithSpec,
@@ -97,7 +98,10 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const all = [...specs, ...taskCheckSpecs(given).map(({ spec }) => spec)];
     const probe = await rules.probe?.(all);
     const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe }, io);
-    if (given.baseOnDemand === undefined) return judgeRuns(checks, rules, given, stored, runs, io);
+    if (given.baseOnDemand === undefined) {
+      const renewed = await renewTextBaseline(checks, given, { stored, change: runs.measured }, io);
+      return judgeRuns(checks, rules, given, renewed, runs, io);
+    }
 
     const { tree, isNeeded } = given.baseOnDemand;
     const demand = { change: runs.measured, isNeeded, onStart: rules.onBase };
