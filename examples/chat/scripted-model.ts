@@ -28,7 +28,7 @@ function deltasFor({ messages }: z.infer<typeof Body>): { content?: string; tool
   const order = role === 'user' ? /refund.*?\b([a-z]-?\d+)/i.exec(content ?? '')?.[1] : undefined;
   if (order !== undefined) {
     const call = { name: 'refund', arguments: JSON.stringify({ order }) };
-    return [{ tool_calls: [{ index: 0, id: `call_${messages.length}`, type: 'function', function: call }] }];
+    return [{ tool_calls: [{ index: 0, id: `call_${crypto.randomUUID()}`, type: 'function', function: call }] }];
   }
   const notes = messages.find((message) => message.content?.startsWith(NOTES));
   const turn = messages.filter((message) => message.role === 'user' && message !== notes).length;

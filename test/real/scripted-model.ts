@@ -91,7 +91,7 @@ export class ScriptedModel {
     const { tokens } = this;
     this.tokensServed += tokens.input + tokens.output;
     this.served.push(request.model);
-    const id = `scripted${this.served.length}`;
+    const id = `scripted${crypto.randomUUID().slice(-12)}`;
     // aider has no tools: it takes files from the answer.
     const listing = isAider && 'write' in step ? { say: `${step.write}\n\`\`\`\n${step.content}\`\`\`\n` } : null;
     const reply = 'say' in step ? step : (listing ?? ('memory' in step ? memoryCall(step, request) : toolCall(step, request)));

@@ -9,7 +9,8 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../flow/approvals/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { adapters, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
+import { adapters, contextItems, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
+import { runInTool } from '../flow/operations/map-items.ts';
 import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../flow/operations/step-runner.ts';
 import { A_PRICE, asObserved, asSeparate, modelSpend, type ModelUsage, type TokenPrice } from '../flow/definition/usage.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
@@ -24,6 +25,7 @@ import { InlineCall } from './inline-tools.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
+import { toolKeys } from './tool-keys.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
 import { countingUsage } from './tool-usage.ts';
 
@@ -303,6 +305,7 @@ export class DurableCalls {
     const { id: toolCallId, name } = call;
     const outer = enclosingTool(this.#ctx)?.name;
     if (outer !== undefined) throw refuseInToolStep(outer, `the tool ${name} cannot be called inside the tool ${outer}`);
+    toolKeys(executions.get(this.#ctx.message)); // its marker has to precede the first decision
     const input = toJson(call.input);
     const wasAsked = stored?.wasAsked ?? need.approval !== undefined;
     const approval = wasAsked ? (need.approval ?? defaultReason(name)) : undefined;
@@ -343,11 +346,14 @@ export class DurableCalls {
     const inline =
       execution && new InlineCall(this.#ctx, execution, fromPage === undefined ? call : { ...call, isOutdated: false });
     const runInline = (): unknown => run(callerSignal, (preliminary) => call.onProgress?.([preliminary]));
+    const scope = toolKeys(execution)?.identify(call, contextItems.get(this.#ctx) ?? execution?.items.running);
     let output: unknown;
     try {
-      output = await (options === false || fromPage !== undefined || call.isAgent === true || inline?.wasInline === true
-        ? (inline?.run(runInline) ?? runInline())
-        : this.#tools.run(call, options, callerSignal, run, show));
+      output = await runInTool(scope, () =>
+        options === false || fromPage !== undefined || call.isAgent === true || inline?.wasInline === true
+          ? (inline?.run(runInline) ?? runInline())
+          : this.#tools.run(call, options, callerSignal, run, show),
+      );
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;

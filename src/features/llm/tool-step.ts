@@ -24,6 +24,10 @@ export interface ToolCall {
   readonly input: unknown;
   /** The arguments as the model wrote them, if a schema has made `input` of them. */
   readonly modelInput?: string | undefined;
+  /** Like `modelInput`, but absent if several calls share the id. Keys prefer it to `input`, to which a schema may add a time. */
+  readonly writtenInput?: string | undefined;
+  /** The name with its namespace. */
+  readonly qualifiedName?: string;
   /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
   readonly isDynamic?: boolean;
   /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */

@@ -138,7 +138,11 @@ describe('the routes of a chat', () => {
     );
     const body = { id: 'main', message: { ...chat.lastMessage, parts } };
     expect((await request('b', '', body)).status).toBe(400);
-    for (const _ of ['first', 'repeated']) expect(await (await request('a', '', body)).text()).toContain('call_2_0');
+    const known = parts.map((part) => part.toolCallId);
+    for (const _ of ['first', 'repeated']) {
+      const ids = (await (await request('a', '', body)).text()).match(/call_\w+/g);
+      expect(ids.filter((id) => !known.includes(id))).not.toEqual([]);
+    }
     expect([requests.length, results(requests[1])]).toEqual([2, [expect.stringContaining('invalid output'), 'refunded']]);
 
     await request('a', '/main/stop', {});
@@ -238,7 +242,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
     await (await page()).sendMessage({ text: 'where?', files });
     const chat = await site(nodes[1]).page();
     await chat.resumeStream();
-    await chat.addToolOutput({ toolCallId: 'call_1_0', output: 'Oslo' });
+    await chat.addToolOutput({ toolCallId: chat.lastMessage.parts.find((part) => part.toolCallId).toolCallId, output: 'Oslo' });
     await settled(chat).toBe('ready <output-available>The tool said: Oslo');
     expect(chat.messages[0].parts[0]).toEqual(files[0]);
   });

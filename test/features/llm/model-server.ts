@@ -32,7 +32,7 @@ export async function modelServer(script = shop) {
     const head = { id: `response-${number}`, created: 1, model: body.model };
     const toolCalls = calls.map(([name, input, id], index) => ({
       index,
-      id: id ?? `call_${number}_${index}`,
+      id: id ?? `call_${crypto.randomUUID().slice(-12)}`,
       type: 'function',
       function: { name, arguments: typeof input === 'string' ? input : JSON.stringify(input) },
     }));

@@ -25,6 +25,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `work-ids`: messages with a work id, whose steps would get other idempotency keys on an earlier node.
  * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
  * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
+ * - `tool-keys`: tool calls whose idempotency keys derive from their input, which an earlier node would retry with other keys.
  */
 export const FEATURES = [
   'user-addresses',
@@ -43,6 +44,7 @@ export const FEATURES = [
   'work-ids',
   'people',
   'stored-chats',
+  'tool-keys',
 ] as const;
 
 /** The fields of its row that a node writes itself. */

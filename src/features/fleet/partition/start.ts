@@ -197,6 +197,7 @@ export async function startPartitions(
         cluster: {
           hasUserAddresses,
           hasWorkIds: () => everyNodeSupports(node.view, 'work-ids'),
+          hasToolKeys: () => everyNodeSupports(node.view, 'tool-keys'),
           parts: (id, user) => router.access.parts(id, user),
           threads: (...args) => router.access.threads(...args),
           byName: (...args) => router.access.byName(...args),

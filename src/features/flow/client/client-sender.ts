@@ -52,6 +52,7 @@ export interface ClusterServices extends Pick<MessageAccess, 'parts' | 'threads'
   hasUserAddresses(): boolean;
   /** Whether every node derives idempotency keys from work ids. Until then no message gets one, since its partition may move. */
   hasWorkIds(): boolean;
+  hasToolKeys(): boolean;
 }
 
 export class ClientSender {

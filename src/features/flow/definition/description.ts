@@ -225,6 +225,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isHeld: options.isHeld,
         mayOffload: options.mayOffload,
         mayShareValues: options.mayShareValues,
+        hasToolKeys: () => options.cluster?.hasToolKeys() ?? true,
         hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
       const client: FlowClient = new FlowClient(

@@ -83,6 +83,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   readonly mayOffload?: (() => boolean) | undefined;
   /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
   readonly mayShareValues?: (() => boolean) | undefined;
+  readonly hasToolKeys: FlowServices['hasToolKeys'];
   readonly hasWorkIds: FlowServices['hasWorkIds'];
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
@@ -160,6 +161,7 @@ export class FlowActivities {
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
       mayShareValues: hooks.mayShareValues ?? (() => true),
+      hasToolKeys: hooks.hasToolKeys,
       hasWorkIds: hooks.hasWorkIds,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,

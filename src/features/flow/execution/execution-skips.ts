@@ -1,6 +1,6 @@
 /** Lets an adapter depart from the order of the step log, when the code that stored some of its operations has changed. */
 import { isNumbered, type LoggedOperation, operationIdentity, pathOfMap, RACES } from '../core/index.ts';
-import type { MapItem } from '../operations/map-items.ts';
+import { type MapItem, TOOL_KEYS } from '../operations/map-items.ts';
 import { createOperation } from './started-operation.ts';
 import type { Execution } from './execution.ts';
 
@@ -29,7 +29,8 @@ export function skipStored(execution: Execution, logged: LoggedOperation, owner:
   execution.items.unclaimed.delete(logged);
   if (at < RACES) owner?.claimed.set(item!.index, at);
   (owner?.order ?? execution.order).skip(logged);
-  if (kind === 'step') (execution.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
+  if (kind === 'step' && !execution.log.patches.has(TOOL_KEYS))
+    (execution.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
   const inItems =
     kind === 'map' ? execution.items.storedItems(pathOfMap(logged)).flatMap((path) => execution.items.drop(path)) : [];
   for (const open of execution.isReplaying || execution.isOver ? [] : [logged, ...inItems])

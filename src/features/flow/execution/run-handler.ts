@@ -47,7 +47,8 @@ import type { Pause } from './execution-types.ts';
 import type { RunEnd, StepLink } from './execution-types.ts';
 import { Execution } from './execution.ts';
 import { asFinal, isFinal, storedError } from '../failures.ts';
-import { bindToItem, type MapItem } from '../operations/map-items.ts';
+import { currentBranch } from '../inference.ts';
+import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
 import { type Meter, meters } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
@@ -194,6 +195,7 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
+      hasToolKeys: flow?.hasToolKeys() === true,
       isNamed: payload.named === true,
       idempotencyKey,
       pause,
@@ -201,8 +203,7 @@ class HandlerRun implements SuspendedRun {
       onProgress,
     });
     this.#execution = execution;
-    this.#causedWork =
-      stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => execution.items.running?.id);
+    this.#causedWork = stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => this.#currentPlace());
     const environment = (): RunEnvironment => this.#environment;
     const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
     this.#spending = new RunSpending(execution, environment, () => this.#payload);
@@ -437,7 +438,12 @@ class HandlerRun implements SuspendedRun {
     return this.#completeContext({ ...fields }, signal);
   }
 
-  #itemKey({ id }: MapItem): string {
+  #currentPlace(): string {
+    const { tool, running } = this.#execution.items;
+    return tool === undefined ? (running?.id ?? currentBranch() ?? '') : placeInTool(tool, currentBranch());
+  }
+
+  #itemKey({ id }: Pick<MapItem, 'id'>): string {
     return `${this.#idempotencyKey}/k${id}`;
   }
 
@@ -521,14 +527,14 @@ class HandlerRun implements SuspendedRun {
 
   /**
    * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
-   * shift all later values. So has each item of a map.
+   * shift all later values. So has each item of a map, and each tool call.
    */
   #nextRandomHex(): string {
     const { scope } = this.#operations.steps;
     if (scope !== null) return deterministicHex(scope.step.idempotencyKey, scope.draws++);
     const { items } = this.#execution;
     items.rejectOuterContext('random or uuid');
-    const item = items.current;
+    const item = items.tool ?? items.current;
     return item === undefined
       ? deterministicHex(this.#idempotencyKey, this.#randomCount++)
       : deterministicHex(this.#itemKey(item), item.draws++);

@@ -59,6 +59,8 @@ export interface FlowServices {
   readonly mayShareValues: () => boolean;
   /** Whether new work may get a work id. */
   readonly hasWorkIds: () => boolean;
+  /** Whether every node that may continue a message derives the keys of its tool calls from their input. */
+  readonly hasToolKeys: () => boolean;
   readonly replayRules: ReplayRules;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;

@@ -7,7 +7,6 @@
 import { hash } from 'node:crypto';
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { currentBranch } from '../inference.ts';
 import { BROKER_AGENT } from '../core/plan.ts';
 import type { AgentPayload } from '../core/handlers/run-payload.ts';
 import type { Input } from '../client/input.ts';
@@ -50,23 +49,23 @@ export class CausedWork {
   readonly #key: string;
   readonly #workId: string;
   readonly #callSalts: Json;
-  readonly #currentItem: () => string | undefined;
+  readonly #currentPlace: () => string;
   readonly #counts = new Map<string, number>();
 
-  /** `key` comes from `workKey`. `currentItem` returns the id of the running item of `ctx.map`. */
-  constructor(key: string, { message, restart, callSalt }: AgentPayload, currentItem: () => string | undefined) {
+  /** `key` comes from `workKey`. `currentPlace` identifies the running tool call, item of `ctx.map` or branch. */
+  constructor(key: string, { message, restart, callSalt }: AgentPayload, currentPlace: () => string) {
     this.#key = key;
     this.#workId = message.workId!;
     this.#callSalts = [this.#workId, restart ?? null, callSalt ?? null];
-    this.#currentItem = currentItem;
+    this.#currentPlace = currentPlace;
   }
 
   /**
-   * One id for each message. Like the key of a step, it counts only the earlier messages of its kind in its branch or item. Of the
+   * One id for each message. Like the key of a step, it counts only the earlier messages of its kind in its place. Of the
    * data, only the fields that the contract declares as identifying count, because others, such as a time, may differ in a repeat.
    */
   next(verb: 'emit' | 'call' | 'start', contract: WorkContract, list: readonly Json[]): string[] {
-    const place = this.#currentItem() ?? currentBranch() ?? '';
+    const place = this.#currentPlace();
     const { domain, name, user, orderingKey, idempotency } = contract.carries ?? contract;
     const fields = [user ?? null, orderingKey, idempotency === 'id' ? null : idempotency];
     return list.map((sent) => {

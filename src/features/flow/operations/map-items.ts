@@ -25,6 +25,20 @@ import { OperationOrder, type PlacedOperation } from '../execution/operation-ord
 
 const HASH_CHARS = 20;
 
+/** The marker in the step log of a message whose tool calls have a `ToolScope`. */
+export const TOOL_KEYS = 'skein: tool keys';
+
+/** A model's tool call. Like an item, it has its own idempotency keys, but its operations are stored with those around it. */
+export interface ToolScope extends Pick<MapItem, 'items' | 'id' | 'draws'> {
+  readonly item: MapItem | undefined;
+  readonly branch: string;
+  /** The tool's name. In a key it replaces `stepName`, which has the provider's call id. */
+  readonly name: string;
+  readonly stepName: string;
+  /** Resolves once `id` is durable, or the run has ended. */
+  readonly stored: Promise<void>;
+}
+
 export interface MapItem {
   readonly items: MapItems;
   readonly parent: MapItem | undefined;
@@ -55,6 +69,7 @@ interface ItemLog {
 
 /** `isBound` is set during a call of the item's own context. Otherwise the item's function is running. */
 const scopes = new AsyncLocalStorage<{ readonly item: MapItem; readonly isBound: boolean }>();
+const toolScopes = new AsyncLocalStorage<ToolScope>();
 const NO_LOG: ItemLog = { operations: new Map(), extent: 0, hasNumbered: false };
 
 export class MapItems {
@@ -70,7 +85,7 @@ export class MapItems {
   readonly #compensations = new Map<string, number>();
   /** The running items that have no open operation, and so wait for something that Skein cannot see. */
   readonly #busy = new Set<MapItem>();
-  /** By the path of an item, or the empty string for the handler: the number of its maps. */
+  /** The number of maps, by item path and scope. */
   readonly #mapCounts = new Map<string, number>();
   #next = ITEMS;
   #nextCompensation = ITEM_COMPENSATIONS;
@@ -82,7 +97,7 @@ export class MapItems {
     // A step that has streamed chunks keeps its position, even if nothing else of it is stored.
     for (const at of log.written.keys()) if (at < RACES) this.#next = Math.max(this.#next, at + 1);
     for (const logged of log.operations.values()) {
-      if (logged.kind === 'map') this.countMap(logged.item?.path);
+      if (logged.kind === 'map') this.countMap(logged);
       if (logged.item !== undefined) this.#load(logged, logged.item);
     }
   }
@@ -97,6 +112,12 @@ export class MapItems {
   get running(): MapItem | undefined {
     const item = scopes.getStore()?.item;
     return item?.items === this ? item : undefined;
+  }
+
+  /** The tool call that is running, unless the caller is in an item of one of its maps. */
+  get tool(): ToolScope | undefined {
+    const tool = toolScopes.getStore();
+    return tool?.items === this && tool.item === this.running ? tool : undefined;
   }
 
   get hasBusyItem(): boolean {
@@ -114,15 +135,16 @@ export class MapItems {
     );
   }
 
-  /** Returns the number of a new map among those of its item, or of the handler. */
-  countMap(path = ''): number {
+  /** Returns the number of a new map among those of its tool call, its item or the handler. */
+  countMap({ item, scope = '' }: Operation): number {
+    const path = `${item?.path ?? ''} ${this.#log.patches.has(TOOL_KEYS) ? scope : ''}`;
     const count = this.#mapCounts.get(path) ?? 0;
     this.#mapCounts.set(path, count + 1);
     return count;
   }
 
   create(parent: MapItem | undefined, mapNumber: number, key: string, path: string): MapItem {
-    const id = shortHash(JSON.stringify([parent?.id ?? '', mapNumber, key]));
+    const id = shortHash(JSON.stringify([(this.tool ?? parent)?.id ?? '', mapNumber, key]));
     const claimed = new Map<number, number>();
     const order = new OperationOrder(this.#logs.get(path) ?? NO_LOG, claimed, this.#handlerOrder);
     const counts = { open: 0, deliveries: 0, draws: 0, compensations: 0 };
@@ -190,6 +212,16 @@ export function itemPath(mapPath: string, key: string): string {
 /** Calls the function of an item. */
 export function runInItem<T>(item: MapItem, run: () => T): T {
   return scopes.run({ item, isBound: false }, run);
+}
+
+export function runInTool<T>(tool: ToolScope | undefined, run: () => T): T {
+  return tool === undefined ? run() : toolScopes.run(tool, run);
+}
+
+/** Stands for a branch of a tool call in keys. It omits the branch of the call itself, which is its position in the model's response. */
+export function placeInTool(tool: ToolScope, branch: string | null): string {
+  const path = branch && tool.item === undefined ? `.${branch}` : '';
+  return `t${tool.id}${path.endsWith(`.${tool.branch}`) ? path.slice(0, -tool.branch.length - 1) : path}`;
 }
 
 /** Calls a method of an item's context. Inside an item that is nested in it, the call stays unbound, so that it is refused. */

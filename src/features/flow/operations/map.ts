@@ -51,7 +51,7 @@ export function startMap(
     const marker = execution.start(
       'map',
       '',
-      async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(parent?.path), digest] }),
+      async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(operation), digest] }),
       ({ value }) => value,
       undefined,
       null,

@@ -37,7 +37,7 @@ import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from '../failures.ts';
-import type { MapItem } from './map-items.ts';
+import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
 import { currentBranch, unrecorded } from '../inference.ts';
 import type { Publisher, StepOutput } from '../streams/publisher.ts';
@@ -191,12 +191,19 @@ export class StepRunner {
     const { maxAttempts, backoff } = options;
     for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? [])
       this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
-    const item = this.#options.execution.items.current;
+    const { current: item, tool } = this.#options.execution.items;
     const branch = compensation === undefined && item === undefined ? currentBranch() : '';
     const retry =
       maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
     const caller = new AsyncResource('SkeinStep');
-    const plan = { name, run, retry, caller, idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item), ...options };
+    const plan = {
+      name,
+      run,
+      retry,
+      caller,
+      idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item, tool),
+      ...options,
+    };
     if (retry === null || this.#options.payload.named === true || compensation !== undefined || item !== undefined)
       return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);
@@ -238,16 +245,23 @@ export class StepRunner {
   }
 
   /**
-   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch or item. The key therefore
-   * stays the same when other steps are added before it, or start in another order.
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch, item or tool call. The key
+   * therefore stays the same when other steps are added before it, or start in another order.
    */
-  #keyFor(name: string, branch: string, compensation: Pick<Operation, 'item'> | undefined, item: MapItem | undefined): string {
+  #keyFor(
+    name: string,
+    branch: string,
+    compensation: Pick<Operation, 'item'> | undefined,
+    item: MapItem | undefined,
+    tool?: ToolScope,
+  ): string {
     const { idempotencyKey, payload, execution } = this.#options;
-    const label = `${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
+    const stableName = name === tool?.stepName ? tool.name : name;
+    const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
     if (payload.named !== true && compensation === undefined && item === undefined)
       return `${idempotencyKey}/${execution.started.size}-${label}`;
-    const qualifier =
-      item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
+    const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
+    const qualifier = tool === undefined ? place : placeInTool(tool, branch);
     const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
     const count = this.#counts.get(qualifiedLabel) ?? 0;
     this.#counts.set(qualifiedLabel, count + 1);
@@ -338,6 +352,7 @@ export class StepRunner {
       // The reservation can share the commit that the barrier waits for.
       const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
       if (this.barrier !== null) await this.barrier;
+      if (execution.items.tool !== undefined) await execution.items.tool.stored;
       if (budget === null || execution.isOver) return budget?.end(false);
       budget?.waitListeners.push((onlyWaits) => this.#countWaiting(onlyWaits));
       let value: unknown;

@@ -33,7 +33,7 @@ export class ChangedTools {
   #inactive: readonly string[] = [];
   #activeTools: readonly string[] | undefined;
   /** By id and tool: the newest call, and whether it is the only one of that tool in its response. */
-  readonly #calls = new Map<string, { readonly input: string; readonly isOnly: boolean }>();
+  readonly #calls = new Map<string, { readonly input: string; readonly isOnly: boolean; readonly hasOwnId: boolean }>();
   /** The inputs that the parser is about to accept unchecked, by the token that it gets in their place. */
   readonly #passes = new Map<unknown, object>();
   readonly #refusals = new WeakMap<object, string>();
@@ -86,8 +86,11 @@ export class ChangedTools {
 
   noteResponse({ content }: Response): void {
     const calls = content.filter((part) => part.type === 'tool-call');
-    for (const { toolCallId, toolName, input } of calls)
-      this.#calls.set(toolCallId + toolName, { input, isOnly: calls.filter((call) => call.toolName === toolName).length === 1 });
+    for (const { toolCallId, toolName, input } of calls) {
+      const ofTool = calls.filter((call) => call.toolName === toolName);
+      const hasOwnId = ofTool.filter((call) => call.toolCallId === toolCallId).length === 1;
+      this.#calls.set(toolCallId + toolName, { input, isOnly: ofTool.length === 1, hasOwnId });
+    }
     if (this.#stored.size === 0) return;
     this.#unparsed = calls.map(({ toolCallId: id, toolName: name, input: modelInput }) => {
       const input = parseToolValue(modelInput.trim() || '{}');
@@ -99,6 +102,10 @@ export class ChangedTools {
   /** The arguments of a call as the model wrote them. */
   modelInput(id: string, name: string): string | undefined {
     return this.#calls.get(id + name)?.input;
+  }
+
+  hasOwnId(id: string, name: string): boolean {
+    return this.#calls.get(id + name)?.hasOwnId === true;
   }
 
   /** Why the call with this parsed input must not run. */

@@ -194,6 +194,7 @@ function durableSettings(
         name,
         input,
         modelInput: changed.modelInput(id, name),
+        writtenInput: changed.hasOwnId(id, name) ? changed.modelInput(id, name) : undefined,
         isOutdated: refusal !== undefined,
         isDynamic: tool.type === 'dynamic',
         context,

@@ -222,7 +222,9 @@ export class DurableTools {
     const call = {
       id,
       name: tool.name,
+      qualifiedName: qualifiedName(tool),
       input,
+      writtenInput: input,
       context: runContext.context,
       isWithheld: true,
       isAgent: isAgentTool(tool),
