@@ -23,8 +23,9 @@ export async function answer(url, file, prompt, ctx) {
   return (await new ToolLoopAgent(durable(ctx, settings(url, file))).generate({ prompt })).text;
 }
 
-export function defineShop(url, file) {
-  const support = chatAgent('support', settings(url, file));
-  const desk = agent('desk', { offers: [Ask] }, (prompt, ctx) => answer(url, file, prompt, ctx));
+export function defineShop(url, file, isPlaced) {
+  const placedIn = (region) => (isPlaced ? { placement: { region } } : {});
+  const support = chatAgent('support', settings(url, file), placedIn('eu'));
+  const desk = agent('desk', { offers: [Ask], ...placedIn('us') }, (prompt, ctx) => answer(url, file, prompt, ctx));
   return { support, shop: fleet({ name: 'shop', agents: [support, desk] }) };
 }

@@ -10,7 +10,7 @@ import { lines, site } from '../features/llm/chat-client.ts';
 import { modelServer } from '../features/llm/model-server.ts';
 import { Ask, defineShop } from './chat-shop.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
-import { installRelease, released } from './install-release.ts';
+import { installRelease, released, releasedVersion } from './install-release.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with LLM adapters', { timeout: 300_000 }, () => {
   const servers = useCluster();
@@ -31,9 +31,48 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     const node = await cluster.up(cluster.write('fleet.ts', source));
     await cluster.skein(['send', 'ask', '"hello"', '--home', node.home]);
     await node.waitFor(({ message }) => message.includes('no node can hold'));
-    expect([node.output, requests]).toEqual([expect.stringContaining('takes no partitions yet'), []]);
+    expect([node.output, requests]).toEqual([expect.stringContaining('does not take shop yet'), []]);
     await removeNode(database, 'shop', 's');
     await until(() => requests.length === 1);
+  });
+
+  it('takes a placed partition once no earlier node could, and does not hand it back', async () => {
+    const cluster = await servers.create({ partitions: 5, leaseMs: 20_000 });
+    const { url } = await modelServer();
+    const { database } = await cluster.join('other');
+    const settings = { ...(await ensureFleetSettings(database, 'shop', cluster.settings)), leaseMs: 3_600_000 };
+    const features = FEATURES.slice(0, FEATURES.indexOf('stored-chats'));
+    const writeEarlier = (name, accepts, refuses = {}) =>
+      writeNode(database, settings, {
+        name,
+        session: name,
+        state: 'up',
+        labels: { region: name },
+        nats: 'up',
+        accepts,
+        refuses,
+        features,
+      });
+    const european = ['shop/1', 'shop/3'];
+    await writeEarlier('us', ['shop', 'shop/2', 'shop/4'], { 'shop/1': 'it lacks the label region=eu' });
+    await writeEarlier('eu', ['shop', 'shop/1'], { 'shop/3': 'the partition failed' });
+    // A joining node pings the nodes that have NATS.
+    await database.query(`UPDATE skein.cluster_node SET info = info::jsonb || '{"nats":"down"}' WHERE fleet = 'shop'`);
+    await cluster.open(defineShop(url, '', true).shop, { node: 'new', labels: { region: 'eu' } });
+    const link = await cluster.link({ fleet: 'shop' });
+    const held = async () => (await link.owners()).filter(({ node }) => node === 'new').map(({ host }) => host);
+    const renewals = async () => {
+      const seen = new Set();
+      await until(async () => seen.add((await link.nodes()).find(({ name }) => name === 'new').expiresAt).size > 4);
+    };
+
+    await renewals();
+    expect(await held()).toEqual([]);
+    await removeNode(database, 'shop', 'eu');
+    await until(() => cluster.events.filter(({ change }) => change === 'acquired').length === european.length);
+    await writeEarlier('eu', european);
+    await renewals();
+    expect(await held()).toEqual(european);
   });
 
   /** A node gets an approval for a refund, and is killed once `isDue`. Returns what its successor tells the model. */
@@ -76,60 +115,71 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     expect(bank.keys).toHaveLength(1);
   });
 
-  it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, loses and doubles no turn and no tool call', async () => {
-    const cluster = await servers.create({ leaseMs: 10_000 });
-    const { url, requests } = await modelServer();
-    const refunds = cluster.write('refunds', '');
-    const cli = [installRelease(join(cluster.directory, 'old'), join(import.meta.dirname, 'chat-shop.ts'))];
-    const source = `import { defineShop } from './chat-shop.ts'; export default defineShop('${url}', ${JSON.stringify(refunds)}).shop;`;
-    const file = cluster.write('old/fleet.ts', source);
-    const old = await Promise.all(['old-1', 'old-2'].map((node) => cluster.up(file, { node, cli })));
-    await cluster.balanced(2);
-    const { shop, support } = defineShop(url, refunds);
-    const app = await cluster.open(shop);
-    const page = await site(app).page('ann');
-    const orders = [];
-    const waiting = [];
-    /** Finishes the refunds that have waited since the previous stage, and leaves new ones waiting. */
-    const stage = async (name) => {
-      for (const { id } of await app.approvals()) await app.approve(id);
-      for (const { id } of waiting.splice(0)) expect(await app.result(id)).toContain('refunded');
-      if (name === undefined) return;
-      await page.sendMessage({ text: name });
-      orders.push(`chat-${name}`, `desk-${name}`);
-      waiting.push(await app.forUser('bob').send(support.contract, { chat: 'orders', text: `refund chat-${name}` }));
-      waiting.push(await app.send(Ask, `refund desk-${name}`));
-      await until(async () => (await app.approvals()).length === 2);
-    };
-    const said = [];
-    const stop = new AbortController();
-    const load = (async () => {
-      for (; !stop.signal.aborted; await sleep(200)) {
-        said.push(`note ${said.length}`);
-        await app.forUser('cy').call(support.contract, { chat: 'notes', text: said.at(-1) });
-      }
-    })();
+  it.skipIf(released === undefined).each(['unplaced', 'placed'])(
+    'with SKEIN_TEST_RELEASED, loses and doubles no turn and no tool call of %s agents',
+    async (kind) => {
+      const isPlaced = kind === 'placed';
+      const cluster = await servers.create({ leaseMs: 20_000 });
+      const { url, requests } = await modelServer();
+      const refunds = cluster.write('refunds', '');
+      const cli = [installRelease(join(cluster.directory, 'old'), join(import.meta.dirname, 'chat-shop.ts'))];
+      const source = `import { defineShop } from './chat-shop.ts'; export default defineShop('${url}', ${JSON.stringify(refunds)}, ${isPlaced}).shop;`;
+      const file = cluster.write('old/fleet.ts', source);
+      const old = await Promise.all(
+        ['eu', 'us'].map((region) => cluster.up(file, { node: `old-${region}`, cli, args: ['--label', `region=${region}`] })),
+      );
+      await cluster.balanced(2);
+      const { shop, support } = defineShop(url, refunds, isPlaced);
+      const app = await cluster.open(shop);
+      const page = await site(app).page('ann');
+      const orders = [];
+      const waiting = [];
+      /** Finishes the refunds that have waited since the previous stage, and leaves new ones waiting. */
+      const stage = async (name) => {
+        for (const { id } of await app.approvals()) await app.approve(id);
+        for (const { id } of waiting.splice(0)) expect(await app.result(id)).toContain('refunded');
+        if (name === undefined) return;
+        await page.sendMessage({ text: name });
+        orders.push(`chat-${name}`, `desk-${name}`);
+        waiting.push(await app.forUser('bob').send(support.contract, { chat: 'orders', text: `refund chat-${name}` }));
+        waiting.push(await app.send(Ask, `refund desk-${name}`));
+        await until(async () => (await app.approvals()).length === 2);
+      };
+      const said = [];
+      const stop = new AbortController();
+      const load = (async () => {
+        for (; !stop.signal.aborted; await sleep(200)) {
+          said.push(`note ${said.length}`);
+          await app.forUser('cy').call(support.contract, { chat: 'notes', text: said.at(-1) });
+        }
+      })();
 
-    await stage('a');
-    await old[0].kill();
-    await cluster.open(shop);
-    await stage('b');
-    expect((await cluster.balanced(3)).map(({ node }) => node)).toEqual(Array(4).fill('old-2'));
-    await old[1].kill();
-    await stage('c');
-    await stage();
-    stop.abort();
-    await load;
+      await stage('a');
+      await old[0].kill();
+      await cluster.open(shop, { node: 'eu', labels: { region: 'eu' } });
+      await stage('b');
+      const owners = (await cluster.balanced(3)).map(({ node }) => node);
+      expect(owners).not.toContain(null);
+      if (isPlaced) expect(owners.slice(1)).toEqual(['eu', 'old-us', 'eu']);
+      else expect(new Set(owners).size).toBe(releasedVersion === '0.4.0' ? 1 : 3);
+      await old[1].kill();
+      await cluster.open(shop, { node: 'us', labels: { region: 'us' } });
+      await stage('c');
+      await stage();
+      stop.abort();
+      await load;
 
-    const history = async (user, chat) => lines(await chatStore(app, support).messages(user, chat));
-    const echoed = (texts) => texts.flatMap((text) => [text, `You said: ${text}`]);
-    expect(await history('ann', page.id)).toEqual(echoed(['a', 'b', 'c']));
-    expect(await history('cy', 'notes')).toEqual(echoed(said));
-    expect(await history('bob', 'orders')).toHaveLength(6);
-    const lastPrompt = requests.findLast(({ messages }) => messages.at(-1).content === said.at(-1));
-    expect(lastPrompt.messages.map(({ content }) => content)).toEqual(echoed(said).slice(0, -1));
-    expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.map(String).toSorted());
-    expect([requests.length, await app.deadLetters()]).toEqual([3 + said.length + 2 * orders.length, []]);
-    await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
-  });
+      const history = async (user, chat) => lines(await chatStore(app, support).messages(user, chat));
+      const echoed = (texts) => texts.flatMap((text) => [text, `You said: ${text}`]);
+      expect(await history('ann', page.id)).toEqual(echoed(['a', 'b', 'c']));
+      expect(await history('cy', 'notes')).toEqual(echoed(said));
+      expect(await history('bob', 'orders')).toHaveLength(6);
+      const lastPrompt = requests.findLast(({ messages }) => messages.at(-1).content === said.at(-1));
+      expect(lastPrompt.messages.map(({ content }) => content)).toEqual(echoed(said).slice(0, -1));
+      expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.map(String).toSorted());
+      expect([requests.length, await app.deadLetters()]).toEqual([3 + said.length + 2 * orders.length, []]);
+      if (releasedVersion === '0.4.0')
+        await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
+    },
+  );
 });

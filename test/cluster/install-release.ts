@@ -1,9 +1,11 @@
-/** Runs a test's fleet under the last release. */
-import { cpSync, mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
+/** Runs a test's fleet under an installed earlier release. */
+import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 const CHECKOUT = join(import.meta.dirname, '../..');
 export const released = process.env.SKEIN_TEST_RELEASED;
+export const releasedVersion =
+  released && JSON.parse(readFileSync(realpathSync(released).replace(/\/dist\/.*/, '/package.json'), 'utf8')).version;
 
 /** Copies the installed release and a fleet's file into a project that has the SDKs, and returns its program. */
 export function installRelease(project, file) {

@@ -7,8 +7,8 @@ import { outcomes, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
+import { released, releasedVersion } from './install-release.ts';
 
-const RELEASED = process.env.SKEIN_TEST_RELEASED;
 const SAFE = { marginMs: 3000 };
 const FLEET = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -67,18 +67,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an absent member', () =>
     expect(await b.mesh.status()).toMatchObject({ away: ['kiosk'], current: [] });
   }, 300_000);
 
-  it.skipIf(RELEASED === undefined)(
-    'with SKEIN_TEST_RELEASED, is named while the root runs 0.4.0',
+  it.skipIf(released === undefined)(
+    'with SKEIN_TEST_RELEASED, is named while the root runs that release',
     async () => {
       const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
-      const bin = realpathSync(RELEASED);
+      const bin = realpathSync(released);
       mkdirSync(join(cluster.directory, 'old/node_modules'), { recursive: true });
       symlinkSync(bin.replace(/(?<=node_modules\/skein)\/.*/, ''), join(cluster.directory, 'old/node_modules/skein'));
       const old = await cluster.up(cluster.write('old/fleet.ts', FLEET), { node: 'a', cli: [bin] });
       // The client has chosen the old node, which is the only one so far.
       const { mesh } = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.directory });
       const act = (options) => mesh.act(Switch, { version: 1 }, { ...SAFE, ...options });
-      await expect(act({ requireAll: true })).rejects.toMatchObject({ code: 'unsupported' });
+      if (releasedVersion === '0.4.0') await expect(act({ requireAll: true })).rejects.toMatchObject({ code: 'unsupported' });
       expect((await act({})).counts.committed).toBe(1);
 
       const b = await startNode(cluster, 'b');
@@ -90,7 +90,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an absent member', () =>
         kiosk: 'missed',
       });
       expect(await mesh.cascade(Switch, { version: 1 }, SAFE)).toMatchObject({ completed: true, away: ['kiosk'] });
-      await expect(act({ keep: true })).rejects.toThrow('upgrade every node first');
+      if (releasedVersion === '0.4.0') await expect(act({ keep: true })).rejects.toThrow('upgrade every node first');
+      else expect((await act({ keep: true })).kept).toBe(true);
 
       await old.kill();
       expect((await until(() => b.mesh.act(Switch, { version: 2 }, { ...SAFE, keep: true }).catch(() => null))).kept).toBe(true);

@@ -8,11 +8,11 @@ import { newHome, opened } from '../features/fleet/running-fleets.ts';
 import { KEYS_PER_ORDER, placeOrders, workShop } from '../features/fleet/work-shop.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { released, releasedVersion } from './install-release.ts';
 
 const ORDERS = 5_000;
 const BEFORE_BACKUP = 1_000;
 const IN_FLIGHT = 5;
-const released = process.env.SKEIN_TEST_RELEASED;
 const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
 const Charge = defineContract('charge', Type.Object({ n: Type.Integer(), at: Type.Number() }), { orderingKey: 'n' });
 const range = (from, to) => Array.from({ length: to - from }, (_, index) => from + index);
@@ -267,6 +267,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     const retried = () => new Set(tries().flatMap(([, n], index) => (index >= seen ? [n] : [])));
     await until(() => retried().size === placed);
     expect(new Set(tries().map(([, , key]) => key)).size).toBe(placed);
-    expect(withWorkKey()).toEqual([placed - 1]);
+    if (releasedVersion === '0.4.0') expect(withWorkKey()).toEqual([placed - 1]);
+    else expect(withWorkKey()).toHaveLength(placed);
   });
 });

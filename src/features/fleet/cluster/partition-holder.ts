@@ -25,7 +25,7 @@ const HANDOVER_MS = 25_000; // how long running handlers get when a host moves t
  * - `unowned`: the cap on either wait while no other node has taken the host.
  */
 const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
-const STANDBY = 'it uses the LLM adapters, and waits until every node of Skein 0.4.0 or earlier has left';
+const STANDBY = 'it uses the LLM adapters, and a node of Skein 0.4.0 or earlier could take over';
 
 export interface HolderOptions {
   readonly database: Database;
@@ -51,14 +51,18 @@ interface HostRejection {
 export class PartitionHolder {
   readonly #options: HolderOptions;
   readonly #leases: Leases;
-  readonly #tenancyOptions: TenancyOptions;
+  readonly #tenancyOptions: Omit<TenancyOptions, 'hasLease'>;
   readonly #hosts = new Map<string, LeasedHost>();
   readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
   readonly #refusals = new Map<string, HostRejection>();
   #unplaced = new Map<string, string>();
   #noTakeoverUntil = 0;
   #isLeaving = false;
-  #wasOnStandby = false;
+  #standbyCount = 0;
+  /** The working nodes of 0.4.0 or earlier. */
+  #earlierNodes: readonly NodeInfo[] = [];
+  /** The hosts in which this node may have stored turns that those nodes cannot read. */
+  readonly #upgraded = new Set<string>();
 
   constructor(options: HolderOptions) {
     const { database, fleet, node } = options;
@@ -72,8 +76,6 @@ export class PartitionHolder {
       sharesLargeValues: options.sharesLargeValues,
       fleet: fleet.name,
       leases: this.#leases,
-      // A handler that imports an adapter ends the tenancy before its next operation.
-      hasLease: () => options.hasLease() && !this.#isOnStandby,
       inTurn(task) {
         const running = taskQueue.then(task);
         taskQueue = running.catch(() => {});
@@ -88,16 +90,11 @@ export class PartitionHolder {
     return this.#isLeaving;
   }
 
-  /** An earlier node would fail the turns that this one stores, and any partition can move to it. So it keeps them all. */
-  get #isOnStandby(): boolean {
-    return adapters.isLoaded && !this.#options.storesChats();
-  }
-
   /** The hosts that this node is willing to own, and its reasons for refusing the others. Both are published in the roster. */
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
-      const problem = this.#isOnStandby ? STANDBY : refusal && errorMessage(refusal.error);
+      const problem = this.#isOnStandby(name) ? STANDBY : refusal && errorMessage(refusal.error);
       return [name, missingLabels(labels, this.#options.node.labels) ?? problem] as const;
     });
     return {
@@ -142,17 +139,15 @@ export class PartitionHolder {
     const { node, fleet } = this.#options;
     // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
     if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
-    if (this.#hosts.size > 0 && this.#wasOnStandby !== this.#isOnStandby) {
-      this.#wasOnStandby = this.#isOnStandby;
-      if (this.#isOnStandby) this.#options.emit('notice', 'info', `this node takes no partitions yet: ${STANDBY}`);
-      this.#options.onChange();
-    }
+    this.#updateStandby(roster);
     const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
       const held = this.#tenancies.get(host);
       const session = roster.sessions.get(host);
       const isLeasedHere = session === node.session;
-      const isAssignedHere = assignment.get(host) === node.name;
+      const assignee = assignment.get(host);
+      const wouldDowngrade = this.#upgraded.has(host) && this.#earlierNodes.some(({ name }) => name === assignee);
+      const isAssignedHere = assignee === node.name || (isLeasedHere && wouldDowngrade);
       if (held !== undefined) {
         // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
@@ -161,7 +156,7 @@ export class PartitionHolder {
           held.isLeaving = true;
           held.tenancy.drain(HANDOVER_MS);
         }
-      } else if (isAssignedHere && !this.#isLeaving && !this.#isOnStandby && !this.#refusals.has(host)) {
+      } else if (isAssignedHere && !this.#isLeaving && !this.#isOnStandby(host) && !this.#refusals.has(host)) {
         // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);
@@ -189,8 +184,30 @@ export class PartitionHolder {
     return all.reduce((sum, { tenancy }) => sum + tenancy.unfinished, 0);
   }
 
+  /** An earlier node would fail the turns that this one stores, so it keeps every host that could move to it. */
+  #isOnStandby(host: string): boolean {
+    if (!adapters.isLoaded || this.#options.storesChats() || this.#upgraded.has(host)) return false;
+    const labels = this.#hosts.get(host)?.labels ?? {};
+    const couldHold = (node: NodeInfo): boolean =>
+      node.accepts.includes(host) || (Object.hasOwn(node.refuses, host) && missingLabels(labels, node.labels) === undefined);
+    return Object.keys(labels).length === 0 || this.#earlierNodes.some(couldHold);
+  }
+
+  #updateStandby({ nodes, announced }: Roster): void {
+    for (const host of this.open) if (adapters.isLoaded && !this.#isOnStandby(host)) this.#upgraded.add(host);
+    this.#earlierNodes = nodes.filter(({ name, state }) => state === 'up' && !announced.get(name)?.includes('stored-chats'));
+
+    const hosts = [...this.#hosts.keys()].filter((host) => this.#isOnStandby(host));
+    if (hosts.length === this.#standbyCount) return;
+    this.#standbyCount = hosts.length;
+    if (hosts.length > 0) this.#options.emit('notice', 'info', `this node does not take ${hosts.join(', ')} yet: ${STANDBY}`);
+    this.#options.onChange();
+  }
+
   #acquire(host: string): void {
-    const tenancy = new Tenancy(this.#hosts.get(host)!, this.#tenancyOptions);
+    // A handler that imports an adapter ends the tenancy before its next operation.
+    const hasLease = (): boolean => this.#options.hasLease() && !this.#isOnStandby(host);
+    const tenancy = new Tenancy(this.#hosts.get(host)!, { ...this.#tenancyOptions, hasLease });
     const done = tenancy.ended.then(async (ending) => {
       this.#recordEnding(host, ending);
       // Release the lease, unless this node never got it (`missed`) or lost it unintentionally (`lost`). A lost lease is left in

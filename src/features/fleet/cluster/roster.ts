@@ -53,6 +53,8 @@ export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
 export interface Roster extends ClusterView {
   /** By host, the session that has its lease. Expired leases are included, released ones are not. */
   readonly sessions: ReadonlyMap<string, string>;
+  /** By node, the features that it supports, including those that are not enabled yet. */
+  readonly announced: ReadonlyMap<string, NodeInfo['features']>;
   /** The `performance.now()` just before the roster was read. */
   readonly askedAt: number;
   /** A lower bound on how far this machine's clock is ahead of the database's. Negative if it is behind. */
@@ -102,6 +104,7 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     nodes,
     owners: leases.map(({ host, session }) => ({ host, node: live.get(session ?? '') ?? null })),
     sessions: new Map(leases.flatMap(({ host, session }) => (session === null ? [] : [[host, session] as const]))),
+    announced: new Map(row.nodes?.map(({ name, info }) => [name, info.features])),
     askedAt,
     skewMs: Math.max(0, before - now) + Math.min(0, Date.now() - now),
   };
