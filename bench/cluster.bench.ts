@@ -2,15 +2,11 @@
  * A fleet on PostgreSQL. One node runs the pipeline of `peers` beside DBOS; then three nodes are compared with one, with handlers that
  * wait for I/O. Needs what `peers` needs, and `nats-server` on PATH.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
+import { type ClusterUrls, withNodes } from './cluster/nodes.ts';
 import { measure, requirePeers, type Round } from './peers/round.ts';
-import { startNats, startPostgres } from './peers/servers.ts';
+import { startPostgres } from './peers/servers.ts';
 
 interface ScaleRound {
   readonly itemsPerSecond: number;
@@ -40,8 +36,8 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
     samples: skein.map((one) => one[key]),
     baseline: { name: 'DBOS', samples: dbos.map((one) => one[key]) },
   });
-  const one = await scaleRounds(bin, 1);
-  const three = await scaleRounds(bin, 3);
+  const one = await withNodes(bin, 1, measureNodes);
+  const three = await withNodes(bin, 3, measureNodes);
   return [
     { ...beside('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
     beside('Latency (p50)', 'ms', 'latencyMs'),
@@ -60,42 +56,7 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
   ];
 }
 
-async function scaleRounds(bin: string, count: number): Promise<ScaleRound[]> {
-  const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-cluster-'));
-  chmodSync(top, 0o755); // PostgreSQL may run as another user
-  mkdirSync(join(top, 'data'));
-  const postgres = await startPostgres(join(top, 'data'));
-  const broker = await startNats(join(top, 'nats'));
-  const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
-  const nats = `nats://127.0.0.1:${broker.ports[0]}`;
-  const nodes: ChildProcess[] = [];
-  try {
-    for (let node = 0; node < count; node++)
-      nodes.push(
-        await startNode(
-          [bin, 'up', join(import.meta.dirname, 'cluster/fleet.ts'), '--store', store, '--nats', nats],
-          join(top, `node${node}`),
-        ),
-      );
-    return await measureNodes({ store, nats }, count);
-  } finally {
-    await Promise.all(nodes.filter((node) => node.kill('SIGKILL')).map((node) => once(node, 'exit')));
-    await Promise.all([postgres.stop(), broker.stop()]);
-    rmSync(top, { recursive: true, force: true });
-  }
-}
-
-async function startNode(args: readonly string[], home: string): Promise<ChildProcess> {
-  const node = spawn(process.execPath, [...args, '--home', home], { stdio: ['ignore', 'pipe', 'inherit'] });
-  await new Promise<void>((resolve, reject) => {
-    let last = '';
-    createInterface(node.stdout).on('line', (line) => (last = line).includes('"acquired"') && resolve());
-    node.once('exit', () => reject(new Error(`a node ended: ${last}`)));
-  });
-  return node;
-}
-
-async function measureNodes(cluster: { readonly store: string; readonly nats: string }, count: number): Promise<ScaleRound[]> {
+async function measureNodes(cluster: ClusterUrls, count: number): Promise<ScaleRound[]> {
   const { Fetch, skein } = await import('./cluster/fleet.ts');
   const client = await skein.connectFleet(cluster);
   let sent = 0;

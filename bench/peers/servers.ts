@@ -40,12 +40,18 @@ export async function startPostgres(directory: string): Promise<Server> {
   return start(join(bin, 'postgres'), args, ports, directory, account, 'ready to accept');
 }
 
-/** The pipeline's fleet in `skein up`, with its HTTP API. */
-export async function startSkein(directory: string, flags: readonly string[] = []): Promise<Server> {
+/** A fleet in `skein up`, by default the pipeline's, with its HTTP API. */
+export async function startSkein(
+  directory: string,
+  flags: readonly string[] = [],
+  {
+    module = join(import.meta.dirname, 'fleet.ts'),
+    nodeFlags = [],
+  }: { readonly module?: string; readonly nodeFlags?: readonly string[] } = {},
+): Promise<Server> {
   const ports = await freePorts(1);
   const bin = join(import.meta.dirname, '../../dist/surfaces/cli/bin.js');
-  const module = join(import.meta.dirname, 'fleet.ts');
-  const args = [bin, 'up', module, '--home', directory, '--listen', String(ports[0]), ...flags];
+  const args = [...nodeFlags, bin, 'up', module, '--home', directory, '--listen', String(ports[0]), ...flags];
   const server = await start(process.execPath, args, ports, directory);
   const deadline = performance.now() + START_MS_MAX;
   while (!(await fetch(`http://${HOST}:${ports[0]}/readyz`)).ok) {

@@ -79,6 +79,7 @@ export async function start(openRuns?: OpenRuns): Promise<void> {
   const surface = processSurface(openRuns);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
     (await import('../../platform/heap-growth.ts')).limitYoungGeneration();
+  if (process.argv[2] === 'up') (await import('../../platform/heap-growth.ts')).limitOldGeneration();
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
   // Flush the output and exit explicitly, so that an open socket or worker cannot keep a finished command alive.
