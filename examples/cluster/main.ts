@@ -10,7 +10,7 @@ import { type Child, Workspace } from './processes.ts';
 import { missingServers, startNats, startPostgres } from './servers.ts';
 
 const TICKETS = 30;
-const PARTITIONS = 6;
+const PARTITIONS = 12; // divides evenly among 2, 3, 4 and 6 nodes
 const LEASE_SECONDS = 4;
 const PATIENCE_MS = 900_000; // only ends a demonstration that hangs
 const SKEIN = [...process.execArgv, fileURLToPath(import.meta.resolve('skein/bin'))];

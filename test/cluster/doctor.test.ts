@@ -4,13 +4,13 @@ import { pathToFileURL } from 'node:url';
 import { Check } from 'typebox/value';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import desk from '../../examples/cluster/fleet.ts';
-import { openFleet } from '../../src/entry/index.ts';
+import { agent, defineContract, fleet, openFleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { databaseFindings } from '../../src/surfaces/cli/cluster/doctor-database.ts';
 import { main, processSurface } from '../../src/surfaces/cli/index.ts';
 import { SCHEMAS } from '../../src/surfaces/shared/index.ts';
 import { freePort, TOKEN } from '../runtime/nats/server.ts';
-import { PASSWORD } from '../runtime/postgres/server.ts';
+import { PASSWORD, PostgresServer } from '../runtime/postgres/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { hasOpenssl, issue } from './security/certificates.ts';
 
@@ -38,6 +38,12 @@ async function connect(url) {
   const database = await Database.open({ url });
   onTestFinished(() => database.close());
   return database;
+}
+
+async function nameStandbys(database, names) {
+  await database.query(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`);
+  await database.query('SELECT pg_reload_conf()');
+  await until(async () => (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names === names);
 }
 
 const variables = ({ store, nats }) => ({ SKEIN_STORE: store, SKEIN_NATS: nats });
@@ -156,16 +162,85 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
   it('says that commits are blocked while the synchronous standby is away', async () => {
     const cluster = await servers.create();
     const database = await connect(cluster.store);
-    const nameStandbys = async (names) => {
-      await database.query(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`);
-      await database.query('SELECT pg_reload_conf()');
-      await until(async () => (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names === names);
-    };
-    await nameStandbys('ANY 1 (s1, s2)');
+    await nameStandbys(database, 'ANY 1 (s1, s2)');
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-    const { problems } = await doctor(cluster, [], variables(cluster)).finally(() => nameStandbys(''));
+    const { problems } = await doctor(cluster, [], variables(cluster)).finally(() => nameStandbys(database, ''));
     expect(problems).toEqual({ standby: expect.stringContaining('commits are blocked') });
   });
+
+  it('warns a role without pg_monitor of each kind of asynchronous replication', { timeout: 240_000 }, async () => {
+    const postgres = await PostgresServer.start(['fsync = off']);
+    onTestFinished(() => postgres.stop());
+    const admin = await connect(postgres.urlOf('postgres'));
+    await admin.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
+    await admin.query('CREATE DATABASE shop OWNER app');
+    const startStandby = async (name) => {
+      const data = `${postgres.data}.${name}`;
+      const port = await freePort();
+      await postgres.program('pg_basebackup', '-d', postgres.urlOf('postgres'), '-D', data, '-RN', '-c', 'fast');
+      await postgres.program('pg_ctl', 'start', '-wD', data, '-l', `${data}.log`, '-o', `-p ${port} -c cluster_name=${name}`);
+      onTestFinished(() => postgres.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
+      const streaming = "SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'";
+      await until(async () => (await admin.query(streaming, [name])).length > 0);
+      return port;
+    };
+    const examine = (...standbys) => {
+      const hosts = [...standbys, postgres.port].map((port) => `127.0.0.1:${port}`).join(',');
+      return doctor(postgres, ['--store', `postgres://app:${PASSWORD}@${hosts}/shop`]);
+    };
+
+    const first = await startStandby('s1');
+    expect(await examine()).toMatchObject({ code: 0, warnings: { standby: expect.stringMatching(/asynchronous.*is empty/) } });
+    expect((await examine(first)).warnings.standby).toMatch(/asynchronous.*is empty/);
+    await nameStandbys(admin, 'misspelt');
+    expect((await examine()).problems.standby).toContain('commits are blocked');
+    await nameStandbys(admin, 'S1');
+    expect((await examine(first)).fine.standby).toBe('commits wait for a synchronous standby (S1)');
+    await startStandby('s2');
+    expect((await examine()).warnings.standby).toMatch(/asynchronous.*omits s2$/);
+    await admin.query('ALTER ROLE app SET synchronous_commit = local');
+    expect((await examine()).warnings.standby).toMatch(/asynchronous.*synchronous_commit is local/);
+  });
+
+  it('says that a restored fleet waits for a list of erasures', { timeout: 240_000 }, async () => {
+    const Say = defineContract('say', Type.Object({ from: Type.String() }), { user: 'from' });
+    const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs: [Say] }, () => {})] });
+    const original = await servers.create({ partitions: 1, leaseMs: 60_000 });
+    await (await original.open(shop)).close();
+    const cluster = await servers.create(original.settings);
+    await servers.postgres.program('pg_dump', original.store, '-f', 'shop.sql');
+    await servers.postgres.program('psql', cluster.store, '-1Xqf', 'shop.sql');
+    const opening = cluster.open(shop);
+    await until(() => cluster.events.some(({ change }) => change === 'waiting'));
+
+    expect((await doctor(cluster, ['--store', cluster.store])).problems).toEqual({
+      partitions: expect.stringMatching(/^the fleet shop waits for a list of erasures.*skein forget --apply/),
+    });
+    await cluster.skein(['forget', '--none'], variables(cluster));
+    await opening;
+    expect((await doctor(cluster, [], variables(cluster))).problems).toEqual({});
+  });
+
+  it.each([
+    [2, undefined, 'shop'],
+    [3, { region: 'eu' }, 'the agents of shop with the placement region=eu'],
+  ])(
+    'warns when %i partitions leave a node idle with the placement %j',
+    { timeout: 240_000 },
+    async (partitions, placement, subject) => {
+      const inputs = [defineContract('tick', Type.Object({}))];
+      const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs, placement }, () => {})] });
+      const cluster = await servers.create({ partitions, leaseMs: 60_000 });
+      const addNode = async (region) => {
+        await cluster.open(shop, { labels: { region } });
+        return (await doctor(cluster, ['--store', cluster.store])).warnings.scaling;
+      };
+      expect(await addNode('eu')).toBeUndefined();
+      expect(await addNode('eu')).toBeUndefined();
+      if (placement !== undefined) expect(await addNode('us')).toBeUndefined();
+      expect(await addNode('eu')).toBe(`3 nodes do at most the work of 2 for ${subject}, because the number of partitions is 2`);
+    },
+  );
 
   it.skipIf(!hasOpenssl)('names a certificate that has expired or soon will (needs openssl)', async () => {
     const cluster = await servers.create();
@@ -181,16 +256,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
 });
 
 it.each([
-  ['on', 's1', ['sync'], 'fit'],
-  ['on', 's1', [null], 'fit'],
-  ['remote_apply', 'ANY 2 (a, b, c)', ['quorum', 'quorum'], 'fit'],
-  ['on', 'FIRST 2 (a, b)', ['sync', 'async'], 'missing'],
-  ['on', '2 (a, b)', [null], 'missing'],
-  ['local', 's1', ['sync'], 'less'],
-  ['on', '', ['async'], 'less'],
-])('judges synchronous_commit %s with the standby names "%s" and the states %j as %s', (commit, names, standbys, state) => {
-  expect(databaseFindings({ commit, names, standbys, fsync: 'on' })).toMatchObject([
-    { about: 'durability', state: 'fit' },
-    { about: 'standby', state },
-  ]);
-});
+  ['on', 's1', ['S1'], 1, 'fit'],
+  ['on', '*', ['walreceiver'], 2, 'fit'],
+  ['on', 'any 1 ("db-2, ""east""","db-3")', ['db-2, "east"'], 2, 'fit'],
+  ['remote_apply', 'ANY 2 (a, b, c)', ['a', 'c'], 1, 'fit'],
+  ['remote_write', 'a,b', ['b'], 1, 'fit'],
+  ['on', 'FIRST 2 (a, b)', ['a', 'c'], 1, 'missing'],
+  ['on', '2 (a, b)', ['a'], 1, 'missing'],
+  ['on', 's1', ['s1', 's2'], 1, 'less'],
+  ['on', 's1', ['s1'], 3, 'less'],
+  ['local', 's1', ['s1'], 1, 'less'],
+  ['on', '', ['s1'], 1, 'less'],
+])(
+  'judges synchronous_commit %s, the names %j, the standbys %j and %i servers as %s',
+  (commit, names, standbys, servers, state) => {
+    const receivers = standbys.map((name) => ({ name, isStandby: true }));
+    expect(databaseFindings({ commit, names, receivers, fsync: 'on' }, servers)).toMatchObject([
+      { about: 'durability', state: 'fit' },
+      { about: 'standby', state },
+    ]);
+  },
+);

@@ -9,7 +9,7 @@ import { git } from './shop.ts';
 
 const SKEIN = [...process.execArgv, fileURLToPath(import.meta.resolve('skein/bin'))];
 const FLEET = fileURLToPath(new URL('../fleet.ts', import.meta.url));
-const PARTITIONS = 6;
+const PARTITIONS = 12; // divides evenly among 2, 3, 4 and 6 nodes
 
 export interface Node extends Child {
   readonly name: string;

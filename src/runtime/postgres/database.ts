@@ -122,6 +122,10 @@ export class Database implements Queryable {
     return this.#address.servers[this.#primary.current]!.name;
   }
 
+  get serverCount(): number {
+    return this.#address.servers.length;
+  }
+
   get schema(): string {
     return this.#address.schema;
   }

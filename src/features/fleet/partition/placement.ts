@@ -89,7 +89,7 @@ function distinctPlacements(agents: readonly Placed[]): Map<string, Labels> {
   );
 }
 
-function describePlacement(placement: Placement): string {
+export function describePlacement(placement: Placement): string {
   if (placement === null) return 'no placement';
   return `the placement ${Object.entries(placement)
     .map((label) => label.join('='))

@@ -10,27 +10,31 @@ export type DatabaseSettings = {
   readonly fsync: string;
   /** The setting `synchronous_standby_names`. */
   readonly names: string;
-  /** The `sync_state` of each connected standby. The state is null if the database user lacks `pg_monitor`. */
-  readonly standbys: readonly (string | null)[];
+  /** The connected replication clients. A logical subscriber or a backup is no standby, because it cannot be promoted. */
+  readonly receivers: readonly { readonly name: string; readonly isStandby: boolean }[];
 };
 
+// It reads `application_name`, because `sync_state` is hidden from a role without `pg_monitor`.
 const DATABASE_SETTINGS = `
   SELECT current_setting('synchronous_commit') AS commit, current_setting('fsync') AS fsync,
-    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys`;
+    current_setting('synchronous_standby_names') AS names,
+    ARRAY(SELECT json_build_object('name', application_name,
+        'isStandby', datid IS NULL AND application_name NOT IN ('pg_basebackup', 'pg_receivewal'))
+      FROM pg_stat_activity WHERE pid IN (SELECT pid FROM pg_stat_replication) ORDER BY application_name) AS receivers`;
 
 const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
 
 export async function examineDatabase(database: Parameters<typeof checkCommit>[0]): Promise<Finding[]> {
   const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
-  const findings = databaseFindings(settings!);
+  const findings = databaseFindings(settings!, database.serverCount);
   // Skip the test commit, which would block forever without the synchronous standby.
   if (findings.some(({ about, state }) => about === 'standby' && state === 'missing')) return findings;
   const { name, ok, detail } = await checkCommit(database);
   return [{ about: name, state: ok ? 'fit' : 'missing', what: detail, next: '' }, ...findings];
 }
 
-export function databaseFindings(settings: DatabaseSettings): Finding[] {
-  return [durabilityFinding(settings), standbyFinding(settings)];
+export function databaseFindings(settings: DatabaseSettings, serverCount: number): Finding[] {
+  return [durabilityFinding(settings), standbyFinding(settings, serverCount)];
 }
 
 function durabilityFinding({ commit, fsync }: DatabaseSettings): Finding {
@@ -42,27 +46,41 @@ function durabilityFinding({ commit, fsync }: DatabaseSettings): Finding {
   return finding('fit', `synchronous_commit is ${commit}, and fsync is on`);
 }
 
-function standbyFinding({ commit, names, standbys }: DatabaseSettings): Finding {
+function standbyFinding({ commit, names, receivers }: DatabaseSettings, serverCount: number): Finding {
   const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'standby', state, what, next });
-  if (names.trim() === '')
+  const asynchronous = (why: string, next: string): Finding =>
+    finding('less', `replication is asynchronous, so a failover can lose acknowledged work: ${why}`, next);
+  const { required, listed } = parseStandbyNames(names);
+  const synchronous = receivers.filter(({ name }) => listed.includes('*') || listed.includes(name.toLowerCase()));
+  const others = receivers.filter((receiver) => receiver.isStandby && !synchronous.includes(receiver)).map(({ name }) => name);
+
+  if (listed.length === 0) {
+    const next = 'name a standby in synchronous_standby_names, unless your provider replicates the storage';
+    if (others.length > 0 || serverCount > 1) return asynchronous('synchronous_standby_names is empty', next);
     return finding(
       'less',
-      standbys.length === 0
-        ? 'PostgreSQL has no synchronous standby, so losing its disk loses everything since the last backup'
-        : 'PostgreSQL has only asynchronous standbys, and promoting one loses acknowledged work',
-      'name a standby in synchronous_standby_names, unless your provider replicates the storage',
+      'PostgreSQL has no synchronous standby, so losing its disk loses everything since the last backup',
+      next,
     );
-  if (commit === 'off' || commit === 'local')
-    return finding('less', `synchronous_commit is ${commit}, so commits do not wait for a standby`, TURN_ON);
-  // The number of standbys that a commit waits for: N in `N (...)`, `FIRST N (...)` or `ANY N (...)`, and otherwise 1.
-  const required = Number(/^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names)?.[1] ?? 1);
-  const candidates = standbys.filter((state) => state !== 'async');
-  if (candidates.length < required)
+  }
+  if (commit === 'off' || commit === 'local') return asynchronous(`synchronous_commit is ${commit}`, TURN_ON);
+  if (synchronous.length < required)
     return finding(
       'missing',
-      `commits are blocked: synchronous_standby_names (${names}) requires ${required}, and ${candidates.length} of them are connected`,
+      `commits are blocked: synchronous_standby_names (${names}) requires ${required}, and ${synchronous.length} of them are connected`,
       'start the standby, or change synchronous_standby_names',
     );
-  const hidden = standbys.includes(null) ? '; grant pg_monitor to check that the connected standbys are the named ones' : '';
-  return finding('fit', `commits wait for a synchronous standby (${names})${hidden}`);
+
+  const next = 'promote only a synchronous standby';
+  if (others.length > 0) return asynchronous(`synchronous_standby_names (${names}) omits ${others.join(', ')}`, next);
+  if (serverCount - 1 > synchronous.length)
+    return asynchronous(`commits wait for at most ${synchronous.length} of the ${serverCount - 1} standbys in the URL`, next);
+  return finding('fit', `commits wait for a synchronous standby (${names})`);
+}
+
+/** A commit waits for N standbys with `N (...)`, `FIRST N (...)` or `ANY N (...)`, and otherwise for one. Names ignore case. */
+function parseStandbyNames(names: string): { readonly required: number; readonly listed: readonly string[] } {
+  const [, count = 1, list = names] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\((.*)\)/is.exec(names) ?? [];
+  const words = list.toLowerCase().match(/(?:"[^"]*")+|[^\s,]+/g) ?? [];
+  return { required: Number(count), listed: words.map((word) => word.replaceAll(/^"|"$/g, '').replaceAll('""', '"')) };
 }

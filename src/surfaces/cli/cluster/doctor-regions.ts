@@ -2,7 +2,7 @@
  * The checks of `skein doctor` for the regional databases of a cluster. They change no data. A finding's state is `fit` (passed),
  * `less` (warning) or `missing` (failed).
  */
-import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
+import { type CheckClusterOptions, describeErasureWait } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { checkRegion, describeMissingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
 import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
@@ -55,7 +55,11 @@ async function examineRegionDatabase(
 ): Promise<Omit<Finding, 'about'>[]> {
   const database = await openDatabase(url, security, { connections: 1 });
   try {
-    for (const [fleet, region] of fleetRegions) await checkRegion(database, database.name, fleet, region);
+    for (const [fleet, region] of fleetRegions) {
+      await checkRegion(database, database.name, fleet, region);
+      const wait = await describeErasureWait(database, fleet.name);
+      if (wait !== null) return [{ state: 'missing', what: wait, next: '' }];
+    }
     const what = `PostgreSQL at ${database.name} answers, and ${fleetRegions.length > 0 ? "is the region's database" : 'no node has used the region yet'}`;
     return [{ state: 'fit', what, next: '' }, ...(await examineDatabase(database))];
   } finally {

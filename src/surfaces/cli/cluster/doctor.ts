@@ -27,11 +27,11 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
   const encrypted = checks.flatMap(({ encryptedFleet }) => encryptedFleet ?? []);
   const { tlsCa, tlsCert } = options.security ?? {};
   return [
-    ...checks.map(({ name, ok, detail }): Finding => ({
+    ...checks.map(({ name, ok, detail, advice }): Finding => ({
       about: ABOUT[name] ?? name,
-      state: ok ? 'fit' : 'missing',
+      state: !ok ? 'missing' : advice === undefined ? 'fit' : 'less',
       what: detail,
-      next: '',
+      next: advice ?? '',
     })),
     ...(await Promise.all(encrypted.map((fleet) => examineEncryption(options, fleet)))).flat(),
     ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
