@@ -1,9 +1,10 @@
-/** A PostgreSQL primary and its synchronous standby, which move around three machines as standbys are promoted. */
+/** A PostgreSQL primary and its standby, which is synchronous unless it is made to lag. Promotions move them around three machines. */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, chownSync, existsSync, mkdirSync, openSync, closeSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 
 const DEBIAN = '/usr/lib/postgresql';
+const PSQL = ['psql', '-h', '127.0.0.1', '-d', 'postgres', '-XAt', '-v', 'ON_ERROR_STOP=1'];
 const SETTINGS = `
 listen_addresses = '*'
 unix_socket_directories = ''
@@ -20,7 +21,8 @@ export class Databases {
   readonly #until;
   readonly #options;
   readonly #servers = new Map();
-  /** The primary, the standby, and a machine that is unplugged. */
+  #endLag = null;
+  /** The primary, the standby, and a machine without a server. */
   machines = [];
 
   constructor(network, directory, until) {
@@ -61,9 +63,16 @@ export class Databases {
     await this.#replicating();
   }
 
-  /** The primary's machine vanishes with its disk, without closing a connection. */
-  async losePrimary() {
-    await this.#network.unplug(this.machines[0]);
+  /** Makes replication asynchronous, and drops its packets. Until its promotion, the standby receives no further commit. */
+  async lagStandby() {
+    const [primary, standby] = this.machines;
+    await this.#alterSystem("SET synchronous_standby_names = ''");
+    this.#endLag = await this.#network.drop(primary, [standby]);
+  }
+
+  /** The primary's machine vanishes with its disk, without closing a connection. Unless `isSilent`, only the server and its disk do. */
+  async losePrimary({ isSilent = true } = {}) {
+    if (isSilent) await this.#network.unplug(this.machines[0]);
     await this.stopPrimary('immediate');
     rmSync(this.#dataOf(this.machines[0]), { recursive: true });
   }
@@ -76,7 +85,12 @@ export class Databases {
 
   /** The rows of a query on the primary, a line each. */
   async query(text) {
-    return (await this.#program(this.machines[0], 'psql', '-h', '127.0.0.1', '-d', 'postgres', '-XAtc', text)).trim();
+    return (await this.#program(this.machines[0], ...PSQL, '-c', text)).trim();
+  }
+
+  async #alterSystem(change) {
+    const commands = ['-c', `ALTER SYSTEM ${change}`, '-c', 'SELECT pg_reload_conf()'];
+    await Promise.all(this.machines.slice(0, 2).map((machine) => this.#program(machine, ...PSQL, ...commands)));
   }
 
   async #buildStandby() {
@@ -84,6 +98,11 @@ export class Databases {
     await this.#network.plug(standby);
     await this.#program(standby, 'pg_basebackup', '-h', primary.address, '-D', this.#dataOf(standby), '-RN', '-c', 'fast');
     await this.#run(standby);
+    if (this.#endLag !== null) {
+      await this.#endLag();
+      this.#endLag = null;
+      await this.#alterSystem('RESET synchronous_standby_names');
+    }
     await this.#replicating();
   }
 

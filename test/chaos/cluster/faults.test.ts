@@ -14,7 +14,7 @@ import { check, checkSafety } from './checker.ts';
 import { FAULTS, inject } from './faults.ts';
 import { now } from './history.ts';
 import { hasNamespaces } from './network.ts';
-import { seeded, Workload } from './workload.ts';
+import { deal, seeded, Workload } from './workload.ts';
 import { PARTITIONS, World } from './world.ts';
 
 const KINDS = Object.keys(FAULTS);
@@ -35,16 +35,6 @@ async function inWorld(nodeOptions, run) {
   }
 }
 
-/** Every kind once, in a seeded order, before any comes again. */
-function schedule(random) {
-  const shuffled = () => KINDS.map((kind) => [random(), kind]).toSorted(([a], [b]) => a - b);
-  const rounds = Array.from({ length: Math.ceil(FAULT_COUNT / KINDS.length) }, shuffled);
-  return rounds
-    .flat()
-    .slice(0, FAULT_COUNT)
-    .map(([, kind]) => kind);
-}
-
 async function approveAll(world, node) {
   if (!(await world.skein(node, 'review')).includes('approval/')) return;
   const at = now();
@@ -58,7 +48,7 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NA
     inWorld([[], [], []], async (world, workload) => {
       const { history, nodes } = world;
       const random = seeded(`faults ${SEED}`);
-      for (const [index, fault] of schedule(random).entries()) {
+      for (const [index, fault] of deal(KINDS, FAULT_COUNT, random).entries()) {
         await inject(fault, { world, workload, random, tickets: TICKETS_PER_FAULT });
         if (index % 10 === 3) await approveAll(world, nodes[index % nodes.length]);
       }

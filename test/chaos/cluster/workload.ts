@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { now } from './history.ts';
 import { TICK_MS } from './ticks.ts';
-import { LEASE_MS, PARTITIONS } from './world.ts';
+import { LEASE_MS } from './world.ts';
 
 const KEYS = 40;
 const TEAMS = 7;
@@ -22,6 +22,15 @@ export function seeded(seed) {
       .digest()
       .readUInt32BE() /
     2 ** 32;
+}
+
+/** Draws `count` items: each once, in a seeded order, before any comes again. */
+export function deal(items, count, random) {
+  const shuffled = () => items.map((item) => [random(), item]).toSorted(([a], [b]) => a - b);
+  return Array.from({ length: Math.ceil(count / items.length) }, shuffled)
+    .flat()
+    .slice(0, count)
+    .map(([, item]) => item);
 }
 
 export class Workload {
@@ -59,12 +68,10 @@ export class Workload {
     await this.#world.until('tickets are being handled', () => effects().length >= count / 3);
   }
 
-  /** Resolves when every node holds its share of the partitions, so that none is about to move, and answers for some. */
+  /** Resolves when the partitions are balanced, and every node answers for some. */
   async balanced() {
     const world = this.#world;
-    const shares = world.nodes.map(() => PARTITIONS / world.nodes.length).join('\n');
-    const held = 'SELECT count(*) FROM skein.cluster_lease WHERE session IS NOT NULL GROUP BY session';
-    await world.until('the partitions are balanced', async () => (await world.databases.query(held)) === shares);
+    await world.balanced();
     await world.until('every node answers', async () => new Set(await world.order('probe', PROBES)).size === world.nodes.length);
   }
 

@@ -9,7 +9,8 @@ import { Network } from './network.ts';
 
 export const LEASE_MS = 4000;
 export const PARTITIONS = 6;
-const PATIENCE_MS = 180_000; // for one condition; it only turns a hang into a report
+/** The limit for one condition. It only turns a hang into a report. */
+const PATIENCE_MS = Number(process.env.SKEIN_CHAOS_PATIENCE_MS ?? 180_000);
 const NODE = [process.execPath, '--conditions=skein-source'];
 const SKEIN = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');
 
@@ -26,8 +27,15 @@ export class World {
   #failure = null;
   readonly #settings;
 
-  constructor({ fleet = join(import.meta.dirname, 'fleet.ts'), leaseMs = LEASE_MS, partitions = PARTITIONS, env = {} } = {}) {
-    this.#settings = { fleet, leaseMs, partitions, env };
+  constructor({
+    fleet = join(import.meta.dirname, 'fleet.ts'),
+    client = join(import.meta.dirname, 'client.ts'),
+    hasJetStream = false,
+    leaseMs = LEASE_MS,
+    partitions = PARTITIONS,
+    env = {},
+  } = {}) {
+    this.#settings = { fleet, client, hasJetStream, leaseMs, partitions, env };
   }
 
   /** Starts PostgreSQL and NATS, and adds the nodes' machines. `nodeOptions` are options of Node itself, one list for each node. */
@@ -46,13 +54,14 @@ export class World {
     await this.startServers(nodeOptions);
     await Promise.all(this.nodes.map((node) => this.startNode(node)));
     const stdio = ['ignore', 'pipe', 'pipe', 'ipc'];
-    this.#client = this.#spawn('client', this.network.hub, [...NODE, join(import.meta.dirname, 'client.ts')], { stdio });
+    this.#client = this.#spawn('client', this.network.hub, [...NODE, this.#settings.client], { stdio });
     this.#client.on('message', (answer) => this.#answers.set(answer.number, answer));
     await this.until('the clients have connected', () => this.#answers.has(0));
   }
 
   async startNats() {
-    const child = (this.nats.process = this.#spawn('nats', this.nats.machine, ['nats-server']));
+    const flags = this.#settings.hasJetStream ? ['--jetstream', '--store_dir', this.directory] : [];
+    const child = (this.nats.process = this.#spawn('nats', this.nats.machine, ['nats-server', ...flags]));
     await this.until('NATS has started', () => child.output.includes('Server is ready'));
   }
 
@@ -73,7 +82,7 @@ export class World {
     return child.ended;
   }
 
-  /** Has the clients carry out one of the orders in client.ts. */
+  /** Has the clients carry out one of the orders in their module. */
   async order(order, argument) {
     const number = (this.#orders += 1);
     this.#client.send({ number, order, argument }, () => {}); // `until` reports a client that has ended
@@ -86,6 +95,13 @@ export class World {
     const { code, stdout, stderr } = await this.network.run(machine, [...NODE, SKEIN, ...args], options);
     if (code !== 0) throw new Error(`skein ${args.join(' ')} ended with ${code} on ${name}:\n${stdout}${stderr}`);
     return stdout;
+  }
+
+  /** Resolves when every node holds its share of the partitions, so that none is about to move. */
+  async balanced() {
+    const shares = this.nodes.map(() => this.#settings.partitions / this.nodes.length).join('\n');
+    const held = 'SELECT count(*) FROM skein.cluster_lease WHERE session IS NOT NULL GROUP BY session';
+    await this.until('the partitions are balanced', async () => (await this.databases.query(held)) === shares);
   }
 
   async until(what, condition) {
@@ -105,13 +121,18 @@ export class World {
       .join('\n');
   }
 
-  /** SKEIN_CHAOS_LOGS names a directory that gets the history and the logs. */
+  /** Copies the history and the logs to SKEIN_CHAOS_LOGS or a new directory, and returns its path. */
+  keepLogs() {
+    const kept = process.env.SKEIN_CHAOS_LOGS ?? mkdtempSync(join(tmpdir(), 'skein-chaos-logs-'));
+    for (const name of this.#logNames()) cpSync(join(this.directory, name), join(kept, name));
+    return kept;
+  }
+
   async close() {
     this.#failure ??= 'the test has ended';
     await this.network.close();
     this.history.close();
-    const kept = process.env.SKEIN_CHAOS_LOGS;
-    if (kept !== undefined) for (const name of this.#logNames()) cpSync(join(this.directory, name), join(kept, name));
+    if (process.env.SKEIN_CHAOS_LOGS !== undefined) this.keepLogs();
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
@@ -137,7 +158,7 @@ export class World {
   #environment(name) {
     const { PATH, NODE_COMPILE_CACHE } = process.env;
     const servers = { SKEIN_STORE: this.databases.url, SKEIN_NATS: `nats://${this.nats.machine.address}:4222` };
-    const own = { CHAOS_HISTORY: join(this.directory, 'history.log'), CHAOS_NODE: name };
+    const own = { CHAOS_HISTORY: join(this.directory, 'history.log'), CHAOS_NODE: name, CHAOS_HUB: this.network.hub.address };
     return { PATH, NODE_COMPILE_CACHE, HOME: this.directory, TMPDIR: this.directory, ...servers, ...own, ...this.#settings.env };
   }
 }
