@@ -65,7 +65,7 @@ services:
 
 volumes:
   postgres:
-  # Named, so that they outlast `docker compose down`. They show that a restarted database has lost no erasure.
+  # Named, so that they outlast `docker compose down`. They have the erasures that a restored database may lack.
   node-1:
   node-2:
   node-3:

@@ -21,6 +21,7 @@ export interface Attention {
     | 'interrupted'
     | 'node'
     | 'partition'
+    | 'lost-commits'
     | 'unreadable';
   /** The halt id, or the name of the host; empty for a store whose host is unknown. */
   readonly subject: string;

@@ -52,6 +52,8 @@ export interface PostgresDeployment extends Storage {
   readonly isNode: boolean;
   /** Returns the connection to the cluster. */
   link(): Promise<ClusterClient>;
+  /** Dismisses the reports of lost commits. Returns what happened, as sentences. */
+  dismissLoss(by?: string): Promise<string[]>;
   close(): Promise<void>;
 }
 

@@ -1,7 +1,6 @@
-import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import { pipeline } from 'node:stream';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
@@ -14,11 +13,11 @@ import { Database } from '../../src/runtime/postgres/index.ts';
 import { filesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { chatFleet, restoredDataTests, saveList } from '../features/fleet/restored-data.ts';
-import { newHome, opened } from '../features/fleet/running-fleets.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
-import { PostgresServer } from '../runtime/postgres/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
+import { ownServer } from './own-server.ts';
 
 const APPLY = 'skein forget --apply';
 const Say = defineContract('say', Type.Object({ from: Type.String(), text: Type.String() }), {
@@ -41,6 +40,11 @@ const desk = (onSay = (): unknown => undefined, options = {}) =>
   });
 const say = (app, from, text = '') => app.call(Say, { from, text });
 const forget = async ({ flags }, ...args) => expect(await runCli(['forget', ...args, ...flags])).toMatchObject({ code: 0 });
+
+function distrustRestarts() {
+  vi.stubEnv('SKEIN_TRUST_RESTARTS', 'false');
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 /** Starts a node. `reason` is why it waits, or null if it has started. */
 async function start(place, options = {}, definition = desk()) {
@@ -74,40 +78,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
       const restored = await newPlace();
       await psql(restored, '-f', file, '-c', 'UPDATE skein.cluster_node SET expires_at = now()');
       return restored;
-    };
-  }
-  async function ownServer() {
-    const postgres = await PostgresServer.start(['fsync = off']);
-    onTestFinished(() => postgres.stop());
-    const store = await postgres.createDatabase();
-    const home = newHome();
-    const stop = () => postgres.program('pg_ctl', 'stop', '-m', 'fast', '-D', postgres.data);
-    return {
-      postgres,
-      store,
-      stop,
-      flags: ['--home', home, '--store', store],
-      open: (definition, options) => opened(definition, { home, store, partitions: 1, leaseMs: 4000, ...options }),
-      restart: () => stop().then(() => postgres.run()),
-      /** Copies the server's files, if `isCold` after a clean stop. Returns the function that puts them back. */
-      async snapshot({ isCold = false } = {}) {
-        if (isCold) {
-          await stop();
-          execFileSync('cp', ['-a', postgres.data, `${postgres.data}.saved`]);
-          await postgres.run();
-        } else await postgres.program('pg_basebackup', '-d', store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
-        return async () => {
-          await stop();
-          rmSync(postgres.data, { recursive: true });
-          renameSync(`${postgres.data}.saved`, postgres.data);
-          await postgres.run();
-        };
-      },
-      async promote() {
-        writeFileSync(join(postgres.data, 'standby.signal'), '');
-        await postgres.run();
-        await postgres.program('pg_ctl', 'promote', '-w', '-D', postgres.data);
-      },
     };
   }
 
@@ -187,7 +157,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(stale.reason).toMatch(/later erasures: b$/);
     const last = await restored.open(desk(), old('b'));
     expect(await say(await stale.app, 'ann', 'back')).toBe('');
-    // The witness of an old state directory stays ahead of the database.
+    // The same evidence does not count twice.
     await last.close();
     expect(await say(await restored.open(desk(), old('b')), 'ann')).toBe('back');
   });
@@ -257,11 +227,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect((await start(place)).reason).toBeNull();
   });
 
-  it.each(['a snapshot', 'a new timeline'])('stops a running node when %s loses an erasure', async (kind) => {
+  it.each(['a snapshot', 'a new timeline'])('reopens a running node when %s loses an erasure', async (kind) => {
     const place = await ownServer();
     const { postgres } = place;
-    const crashed = Promise.withResolvers();
-    const onEvent = (event) => event.kind === 'crashed' && crashed.resolve(event.detail);
+    const reopens = Promise.withResolvers();
+    const onEvent = (event) => event.change === 'waiting' && reopens.resolve(event.detail);
     // The lease outlasts the restore, so the partition reaches the database before a renewal does.
     const leaseMs = 30_000;
     const running = await place.open(desk(), { onEvent, leaseMs });
@@ -275,12 +245,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     renameSync(`${postgres.data}.saved`, postgres.data);
     const answer = say(running, 'ann').catch(() => 'refused');
     await (kind === 'a snapshot' ? postgres.run() : place.promote());
-    expect([await crashed.promise, await answer]).toEqual([expect.stringContaining('was restored'), 'refused']);
-    await running.close();
-    expect(await say(await place.open(desk(), { leaseMs }), 'ann')).toBe('');
+    expect(await reopens.promise).toContain('was restored');
+    expect(await answer).toBe('refused');
+    expect(await say(running, 'ann')).toBe('');
   });
 
-  it('waits after a file copy, with an empty or an outdated state directory', async () => {
+  it('waits after a file copy if restarts are not trusted, and keeps waiting without that setting', async () => {
+    distrustRestarts();
     const place = await ownServer();
     const outdated = newHome();
     await (await place.open(desk(), { home: outdated })).close();
@@ -296,6 +267,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await readView(place.store)).toContain('may be a restored snapshot');
     const stale = await start(place, { home: outdated });
     expect([stale.reason, await stale.abort()]).toEqual([expect.stringContaining('may be a restored snapshot'), 'closed']);
+    vi.unstubAllEnvs();
     const fresh = await start(place, { home: newHome() });
     expect(fresh.reason).toContain(APPLY);
     await forget(place, '--apply', list.file);
@@ -303,6 +275,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
   });
 
   it('needs no operator after a restart that nodes can confirm, that is trusted, or without end users', async () => {
+    distrustRestarts();
     const place = await ownServer();
     const { nats } = (await newPlace()).cluster;
     const expectReady = async (options, definition) => {
@@ -369,6 +342,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
   });
 
   it('shows the views to a read-only role on a replica, except while a node waits', async () => {
+    distrustRestarts();
     const place = await ownServer();
     const { postgres, store } = place;
     const first = await place.open(desk());
@@ -402,8 +376,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
 
   /** Erases a user, restores, and asks for their data while the node's heartbeat is held back. */
   async function expectNoRead(open, backUp, options) {
-    const crashed = Promise.withResolvers();
-    const onEvent = (event) => event.kind === 'crashed' && crashed.resolve(event.detail);
+    const reopens = Promise.withResolvers();
+    const onEvent = (event) => event.change === 'waiting' && reopens.resolve(event.detail);
     const app = await open(desk(undefined, options), { onEvent, leaseMs: 60_000 });
     await say(app, 'ann', 'Quixobar');
     const { id } = await app.send(Say, { from: 'ann', text: 'Quixobar' });
@@ -430,7 +404,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await restore().finally(restored.resolve);
     const result = app.result(id).catch(() => 'failed');
     expect(await Promise.race([result, refused.promise])).toBe('refused');
-    expect(await crashed.promise).toContain('was restored');
+    expect(await reopens.promise).toContain('was restored');
   }
   async function dumpInPlace(store) {
     const file = `${randomUUID()}.dump`;
@@ -466,11 +440,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([await say(app, 'ann'), await readView(eu)]).toEqual(['', 't']);
   });
 
-  it("stops a running node when a backup from the middle of a chat's deletion is restored", async () => {
+  it("reopens a running node when a backup from the middle of a chat's deletion is restored", async () => {
     const { definition, support, say: chat } = await chatFleet();
     const place = await ownServer();
-    const crashes = [];
-    const app = await place.open(definition, { onEvent: ({ kind, detail }) => kind === 'crashed' && crashes.push(detail) });
+    const reasons = [];
+    const app = await place.open(definition, { onEvent: ({ change, detail }) => change === 'waiting' && reasons.push(detail) });
     await chat(app, 'main', 'Quixobar');
     let restore;
     const spy = vi.spyOn(RestoreGuard.prototype, 'append').mockImplementation(async function (notes) {
@@ -480,9 +454,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     });
     await chatStore(app, support).delete('ann', 'main');
     await restore();
-    await expect.poll(() => crashes.join(), { timeout: 60_000 }).toContain('was restored');
-    await app.close();
-    expect(JSON.stringify(await (await place.open(definition)).exportUser('ann'))).not.toContain('Quixobar');
+    await expect.poll(() => reasons.join(), { timeout: 60_000 }).toContain('was restored');
+    expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('Quixobar');
   });
 
   it('a node that was down removes a deleted chat from its policy log', async () => {

@@ -46,6 +46,7 @@ export const SECTIONS: readonly Section[] = [
     variables: [
       ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
       ['SKEIN_REGION_STORES', '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`', 'none'],
+      ['SKEIN_TRUST_RESTARTS', '`skein_trust_restarts` for the store URLs that do not set it', '`true`'],
       ['SKEIN_NATS', 'The NATS servers when there is no `--nats`', 'a single node'],
       ['SKEIN_NODE', "The node's name when there is no `--node`", "the machine's name with a suffix"],
       ['SKEIN_TLS_CA', 'PEM file with the certificate authorities of both servers', "the system's"],

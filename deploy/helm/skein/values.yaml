@@ -28,7 +28,7 @@ api:
   accessSecret: ''
 
 # Runs the nodes as a StatefulSet, so that each keeps its witness of the ledgers, its membership and its copy of the memory.
-# Without it, a fleet with end users or remote members waits for `skein forget --none` if PostgreSQL restarts while no pod runs.
+# Without it, a fleet with end users or remote members needs a saved `skein forget --list` after a restore of PostgreSQL.
 persistence:
   enabled: false
   size: 10Gi

@@ -22,6 +22,8 @@ export interface BackendContext {
   readonly how: OpenFleetOptions & { readonly home: string };
   /** The caller's `onEvent` callback, wrapped so that it does not throw. */
   readonly report: ((event: FleetEvent) => void) | undefined;
+  /** Told why a node that reopens has to wait. */
+  readonly onWait: ((reason: string) => void) | undefined;
   readonly telemetry: Metrics;
   readonly stopping: AbortController;
   /** Reports a failure that the fleet cannot recover from, and closes it. Not to be called before `start`. */
@@ -30,6 +32,10 @@ export interface BackendContext {
 
 export interface FleetBackend {
   readonly mesh: Pick<MeshServiceOptions, 'calls' | 'link' | 'cluster' | 'clock'>;
+  /** In a cluster: whether the database may have gone back, so that this backend does no more work. */
+  readonly isOutdated?: () => boolean;
+  /** Resolves with the reason when an outdated backend can be closed, and a new one started. */
+  readonly reopening?: Promise<string>;
   start(mesh: MeshService): Promise<StartedFleet>;
   /** Releases the backend's resources. Also called after `start` has failed. The mesh is already closed by then. */
   close(): Promise<void>;

@@ -2,6 +2,8 @@
  * Hot reload. When a development server reloads the source file that defines a fleet, that file calls `open()` again while the
  * fleet is still running in this process. In the *handover* that follows, the old instance is drained and the new one takes its
  * place. A *handle* is the `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
+ *
+ * A cluster node whose database went back *reopens* in the same way, with the same definition and without a drain.
  */
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -9,25 +11,33 @@ import type { MessageStream, StreamOptions } from '../flow/index.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { calledId } from '../flow/client/send-options.ts';
 import { userView } from '../flow/client/user-view.ts';
+import { unlessAborted } from './client/abort.ts';
 import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
 /** One opened instance of a fleet. */
 export interface FleetInstance {
   readonly fleet: RunningFleet;
+  /** Resolves with the reason if the instance must be replaced by a new one. */
+  readonly reopening: Promise<string> | undefined;
+  /** Reports that the fleet has stopped for good. */
+  onFailed(error: Error): void;
   /** Returns null until the instance starts to drain or close, and then a promise that resolves when it has closed. */
   ended(): Promise<unknown> | null;
 }
 
 type Options = OpenFleetOptions & { readonly home: string };
-type Start = (definition: FleetDefinition, options: Options) => Promise<FleetInstance>;
+type Start = (definition: FleetDefinition, options: Options, onReopenWait?: (reason: string) => void) => Promise<FleetInstance>;
 type Method = (...args: unknown[]) => unknown;
 
 /** Read-only methods, which are safe to call again if a handover has interrupted them. */
-const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find', 'metrics']);
+const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find']);
 
 /** Methods that return no promise, and so cannot wait for a handover. */
 const SYNCHRONOUS = new Set(['gather']);
+
+/** How long a call waits for a node that reopens, which may be waiting for an operator. */
+const REOPEN_WAIT_MS = 30_000;
 
 /** The fleets that run in this process, by state directory and name. */
 const running = new Map<string, ReloadableFleet>();
@@ -42,6 +52,7 @@ export function openOrHandOver(definition: FleetDefinition, options: Options, st
   const open = async (): Promise<RunningFleet> => {
     const slot = running.get(key);
     if (slot?.isSameNode(options) === true) {
+      await slot.handover;
       if (slot.ended() === null) return slot.handOver(definition, options);
       await slot.ended();
     }
@@ -66,6 +77,8 @@ class ReloadableFleet {
   #opened: readonly [FleetDefinition, Options];
   /** The handover in progress, if any. It never rejects. */
   #handover: Promise<unknown> | null = null;
+  /** Set if that handover is a reopening. */
+  #reopening: { reason: string; readonly stop: AbortController } | null = null;
 
   constructor(instance: FleetInstance, definition: FleetDefinition, options: Options, start: Start, onClosed: () => void) {
     this.#instance = instance;
@@ -73,6 +86,11 @@ class ReloadableFleet {
     this.#start = start;
     this.#onClosed = onClosed;
     this.handle = this.#newHandle();
+    this.#reopenWhenAsked();
+  }
+
+  get handover(): Promise<unknown> | null {
+    return this.#handover;
   }
 
   ended(): Promise<unknown> | null {
@@ -97,7 +115,41 @@ class ReloadableFleet {
     } finally {
       this.#handover = null;
       resolve();
+      this.#reopenWhenAsked();
     }
+  }
+
+  #reopenWhenAsked(): void {
+    const instance = this.#instance;
+    void instance.reopening?.then((reason) => {
+      if (instance.ended() === null) this.#handover = this.#reopen(reason);
+    });
+  }
+
+  async #reopen(reason: string): Promise<void> {
+    const [definition, options] = this.#opened;
+    const reopening = { reason, stop: new AbortController() };
+    const { signal } = reopening.stop;
+    this.#reopening = reopening;
+    try {
+      await this.#instance.fleet.close().catch(() => {}); // it can no longer use the database
+      signal.throwIfAborted();
+      this.#instance = await this.#start(definition, { ...options, signal }, (detail) => (reopening.reason = detail));
+      this.#reopenWhenAsked();
+    } catch (cause) {
+      if (!signal.aborted) this.#instance.onFailed(new Error(`the node could not reopen: ${errorMessage(cause)}`, { cause }));
+    } finally {
+      this.#reopening = null;
+      this.#handover = null;
+    }
+  }
+
+  async #awaitHandover(): Promise<void> {
+    const reopening = this.#reopening;
+    const { promise: overdue, reject } = Promise.withResolvers<never>();
+    const timer =
+      reopening && setTimeout(() => reject(new SkeinError('unavailable', reopening.reason, { retryable: true })), REOPEN_WAIT_MS);
+    await Promise.race([this.#handover, overdue]).finally(() => clearTimeout(timer ?? undefined));
   }
 
   /**
@@ -122,6 +174,10 @@ class ReloadableFleet {
     const { fleet } = this.#instance;
     const shutDown = async <T>(stopFleet: (one: RunningFleet) => Promise<T>): Promise<T> => {
       try {
+        while (this.#reopening !== null) {
+          this.#reopening.stop.abort();
+          await this.#handover; // oxlint-disable-line no-await-in-loop -- the new instance may have to reopen too
+        }
         return await this.#use(stopFleet);
       } finally {
         if (this.ended() !== null) this.#onClosed();
@@ -130,6 +186,11 @@ class ReloadableFleet {
     const handle = {
       ...this.#forwarding((one) => one),
       mesh: this.#forwarding((one) => one.mesh),
+      readiness: async () =>
+        this.#reopening === null
+          ? this.#use((one) => one.readiness())
+          : { status: 'not-ready', reasons: [this.#reopening.reason] },
+      metrics: async () => (this.#reopening === null ? this.#use((one) => one.metrics(), always) : ''),
       send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isInputRejected),
       call: (...args: unknown[]) => this.#call(args),
       stream: (id: string, options?: StreamOptions) => this.#stream(id, options),
@@ -159,7 +220,7 @@ class ReloadableFleet {
    * decides whether to retry it on the new instance. Without `mayRepeat`, it is never retried.
    */
   #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
-    if (this.#handover !== null) return this.#handover.then(() => this.#use(use, mayRepeat));
+    if (this.#handover !== null) return this.#awaitHandover().then(() => this.#use(use, mayRepeat));
     const instance = this.#instance;
     const outcome = use(instance.fleet);
     if (mayRepeat === undefined) return outcome;
@@ -203,6 +264,8 @@ class ReloadableFleet {
 
   /** Subscribes. If a handover ends the subscription, it continues on the new instance from its stored cursor. */
   async #subscribe(...[options, subscriber]: Parameters<RunningFleet['subscribe']>): Promise<void> {
+    if (this.#reopening !== null) await unlessAborted(this.#handover!, options?.signal).catch(() => {});
+    if (this.#reopening !== null && options.signal?.aborted === true) return;
     let instance = this.#instance;
     await this.#use((one) => ((instance = this.#instance), one.subscribe(options, subscriber)));
     if (!this.#hasReplaced(instance) || options.signal?.aborted === true) return;

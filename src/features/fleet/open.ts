@@ -3,7 +3,7 @@
  * flags, subscriptions, broker topics, draining and closing.
  */
 import { setMaxListeners } from 'node:events';
-import { checkOptions, ClosedError, errorMessage, is } from '../../core/kernel/index.ts';
+import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
 import { untilSpace } from '../../platform/disk-space.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { guarded } from '../flow/definition/description.ts';
@@ -11,6 +11,7 @@ import type { DrainOptions } from '../flow/index.ts';
 import { DRAIN_MS } from '../flow/open.ts';
 import { aTimeout } from '../flow/client/real-time.ts';
 import { userView } from '../flow/client/user-view.ts';
+import type { BackendContext } from './backend.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { embeddedBackend } from './embedded/embedded-backend.ts';
 import { answerFlags, flagControl } from './flags/control.ts';
@@ -19,8 +20,6 @@ import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
 import { subscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
-
-const START_ATTEMPTS = 5;
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
@@ -32,41 +31,38 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     clock: is.function,
     ...CLUSTER_RULES,
   });
-  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startWhenSpace);
+  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startWhenPossible);
 }
 
-function startWhenSpace(definition: FleetDefinition, how: OpenFleetOptions & { readonly home: string }): Promise<FleetInstance> {
+function startWhenPossible(
+  definition: FleetDefinition,
+  how: OpenFleetOptions & { readonly home: string },
+  onReopenWait?: (detail: string) => void,
+): Promise<FleetInstance> {
+  const { home, signal } = how;
   const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
-  return untilSpace(() => startDespiteTimeouts(definition, how), {
+  const start = (): Promise<FleetInstance> => startInstance(definition, how, onReopenWait);
+  const onWait = (detail: string): void => {
+    onReopenWait?.(detail);
+    emitEvent?.({ kind: 'cluster', change: 'waiting', level: 'warn', node: how.node ?? '', detail });
+  };
+  const startNode = async (): Promise<FleetInstance> => {
+    const { startDespiteOutages } = await import('./cluster/start-attempts.ts');
+    return startDespiteOutages(start, { isReopening: onReopenWait !== undefined, signal, onWait });
+  };
+  return untilSpace(how.store === undefined ? start : startNode, {
     owner: `the fleet ${definition.name}`,
-    home: how.home,
-    signal: how.signal,
+    home,
+    signal,
     onWait: (detail) =>
       emitEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : emitEvent({ kind: 'disk-full', detail }),
   });
 }
 
-/** An overloaded database lets connections time out. The attempts are limited, because a wrong address can do the same. */
-async function startDespiteTimeouts(
-  definition: FleetDefinition,
-  how: OpenFleetOptions & { readonly home: string },
-  attempt = 1,
-): Promise<FleetInstance> {
-  try {
-    return await startInstance(definition, how);
-  } catch (error) {
-    const isTimeout = /PostgreSQL at \S+ did not answer/.test(errorMessage(error));
-    if (!isTimeout || attempt === START_ATTEMPTS || how.signal?.aborted === true) throw error;
-    const detail = `${errorMessage(error)}: starting again, attempt ${attempt + 1} of ${START_ATTEMPTS}`;
-    const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
-    emitEvent?.({ kind: 'cluster', change: 'waiting', level: 'warn', node: how.node ?? '', detail });
-    return startDespiteTimeouts(definition, how, attempt + 1);
-  }
-}
-
 async function startInstance(
   definition: FleetDefinition,
   how: OpenFleetOptions & { readonly home: string },
+  onWait: BackendContext['onWait'],
 ): Promise<FleetInstance> {
   const { name } = definition;
   const { home } = how;
@@ -79,7 +75,7 @@ async function startInstance(
     else emitEvent({ kind: 'crashed', detail });
     close().catch(() => {}); // the original failure is already reported
   };
-  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed };
+  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed, onWait };
   const backend = await (how.store === undefined
     ? embeddedBackend(context)
     : (await import('./cluster/open.ts')).clusterBackend(context, how.store));
@@ -95,6 +91,8 @@ async function startInstance(
     await backend.close().finally(closed.resolve);
   };
   const close = (): Promise<void> => (closing ??= closeAll());
+  let hasStarted = false;
+  void backend.reopening?.then(() => hasStarted || stopping.abort());
   try {
     const started = await backend.start(mesh);
     await mesh.open(started.answerToken);
@@ -126,9 +124,11 @@ async function startInstance(
       },
       close,
     };
-    return { fleet, ended: () => (isEnding ? closed.promise : null) };
+    hasStarted = true;
+    return { fleet, reopening: backend.reopening, onFailed, ended: () => (isEnding ? closed.promise : null) };
   } catch (error) {
     await close();
+    if (backend.isOutdated?.() === true && how.signal?.aborted !== true) return startInstance(definition, how, onWait);
     throw error;
   }
 }

@@ -3,6 +3,9 @@ import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from 
 import { aContract, type Contract, type DataOf } from '../../core/protocol/index.ts';
 import type { FlowOutput } from '../flow/index.ts';
 
+/** The code with which a node refuses a cursor from before a failover, after which numbers may be used again. */
+export const CURSOR_OUTDATED = 'cursor-outdated';
+
 /** The options of `subscribe`. */
 export interface SubscribeOptions<C extends Contract = Contract> {
   /** The fleet stores a cursor under this name. Use one consumer per name: several would each receive the same outputs. */
@@ -77,8 +80,24 @@ export async function consume(
     throw new InvalidOptionError(
       `subscribe: ${unknown} is not an output of the fleet (${log.types.join(', ') || 'it has none'}); add it to "outputs" in fleet()`,
     );
+  for (let start = from; ; start = undefined) {
+    try {
+      return await consumeFrom(await log.start(name, start), log, { name, follow, signal }, types, receive);
+    } catch (error) {
+      if (!(error instanceof SkeinError && error.code === CURSOR_OUTDATED)) throw error;
+    }
+  }
+}
+
+async function consumeFrom(
+  start: number,
+  log: OutputLog,
+  { name, follow, signal }: { readonly name: string; readonly follow: boolean; readonly signal: AbortSignal | undefined },
+  types: readonly string[] | null,
+  receive: (output: FlowOutput) => unknown,
+): Promise<void> {
   const isEnded = (): boolean => signal?.aborted === true;
-  let cursor = await log.start(name, from);
+  let cursor = start;
   while (!isEnded()) {
     const page = await log.read(cursor, follow, signal);
     if (page.length === 0 && !follow) return;

@@ -32,6 +32,8 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string')
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   if (kind === 'decision' && typeof body.dismissed === 'string') return `dismissed by ${String(body.by)}`;
+  if (typeof body.lostCommits === 'string') return `the node ${String(body.node)} found that ${body.lostCommits}`;
+  if (typeof body.lostCommitsDismissed === 'number') return `the reports of lost commits were dismissed by ${String(body.by)}`;
   if (kind === 'decision' && typeof body.pausedUntil === 'number')
     return `${String(body.agent)} paused until ${new Date(body.pausedUntil).toJSON()}: ${String(body.detail)}`;
   if (kind === 'decision' && Array.isArray(body.expired) && typeof body.idle_ms === 'number')

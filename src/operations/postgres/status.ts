@@ -2,8 +2,10 @@
 import { ALERT_RULES } from '../../core/governance/alerts.ts';
 import { activePolicy } from '../../features/fleet/cluster/control/policy-mirror.ts';
 import { askNodes, readClusterStatus } from '../../features/fleet/cluster/control/status.ts';
+import { dismissLosses, readLosses } from '../../features/fleet/cluster/lost-commits.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
+import { loginName } from '../../features/flow/approvals/approval-signature.ts';
 import { type Attention, flowAttention, haltAttention, deadLetterAttention, nodeAttention } from '../attention.ts';
 import { connectorAttention, partitionAttention, type Health, parseNodeHealth } from '../attention.ts';
 import { FLOW_HOST } from '../host-names.ts';
@@ -26,6 +28,7 @@ export async function readStatus(link: ClusterClient): Promise<FleetStatus> {
   const dead = partitions.reduce((sum, { deadLetters }) => sum + (deadLetters ?? 0), 0);
   const attention = [
     ...halts.map(haltAttention),
+    ...(await lossAttention(link)),
     ...nodes.flatMap(nodeAttention),
     ...unreached.map(({ region, problem }): Attention => ({
       kind: 'unreadable',
@@ -58,6 +61,7 @@ export async function readHealth(link: ClusterClient): Promise<Health> {
   const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]);
   const unowned = owners.filter(({ node }) => node === null).map(({ host }) => host);
   const attention = partitionAttention(link.fleet.name, nodes.filter(({ state }) => state !== 'dead').length, unowned);
+  attention.push(...(await lossAttention(link)));
   const alerts: Health['alerts'][number][] = [];
   for (const { node, answer } of await askNodes(link, nodes, 'health')) {
     const health = parseNodeHealth(answer);
@@ -70,6 +74,23 @@ export async function readHealth(link: ClusterClient): Promise<Health> {
     attention.push(...nodeAttention({ ...node, ...health, problems }));
   }
   return { attention, alerts, unreadable: [] };
+}
+
+/** Dismisses the reports of lost commits, and the evidence that the witnesses keep. Returns what happened, as sentences. */
+export async function dismissLoss(link: ClusterClient, by: string = loginName()): Promise<string[]> {
+  const losses = await dismissLosses(link, by);
+  const answers = await askNodes(link, await link.nodes(), 'dismiss-losses');
+  return [
+    ...(losses.length === 0 ? ['no lost commits are reported'] : losses.map((loss) => `dismissed: ${loss}`)),
+    ...answers.flatMap(({ node, answer }) =>
+      answer.ok ? [] : `the witness of the node ${node.name} was not told (${answer.detail}): repeat this when it answers`,
+    ),
+  ];
+}
+
+async function lossAttention(link: ClusterClient): Promise<Attention[]> {
+  const next = 'repeat what was sent or decided in that time (topics are read again), then run skein status --dismiss-loss';
+  return (await readLosses(link)).map((what) => ({ kind: 'lost-commits', subject: FLOW_HOST + link.fleet.name, what, next }));
 }
 
 /** Returns the metric samples of every node, with a `node` label added. `skein_node_up` is 0 for a node that does not answer. */

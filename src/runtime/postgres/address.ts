@@ -21,8 +21,8 @@ export interface StoreAddress {
   /** Null if the URL does not set it. */
   readonly poolSize: number | null;
   readonly idleTransactionMs: number | null;
-  /** Whether a restart of the server is never taken for a restored snapshot. */
-  readonly trustsRestarts: boolean;
+  /** Whether a restart of the server is never taken for a restored snapshot. Null if it is not set. */
+  readonly trustsRestarts: boolean | null;
 }
 
 export interface ServerAddress {
@@ -66,15 +66,12 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     return { urls, name: schema === DEFAULT_SCHEMA ? name : `${name} (schema ${schema})` };
   });
   const idleTransactionMs = Number.parseInt(parameters.get(IDLE_TRANSACTION) ?? '', 10);
-  const trustsRestarts = parameters.get('skein_trust_restarts') ?? 'false';
-  if (trustsRestarts !== 'true' && trustsRestarts !== 'false')
-    throw new InvalidOptionError("skein_trust_restarts in the store's URL must be true or false");
   return {
     servers,
     schema,
     poolSize: parsePoolSize(parameters.get('skein_pool_size')),
     idleTransactionMs: idleTransactionMs >= 0 ? idleTransactionMs : null,
-    trustsRestarts: trustsRestarts === 'true',
+    trustsRestarts: parseTrust(parameters.get('skein_trust_restarts')),
   };
 }
 
@@ -82,6 +79,14 @@ export function malformedUrl(): InvalidOptionError {
   return new InvalidOptionError(
     'the store is not a valid PostgreSQL URL: expected postgres://user:password@host:5432/database, with special characters percent-encoded (@ as %40, / as %2F, ? as %3F, # as %23, % as %25)',
   );
+}
+
+function parseTrust(inUrl: string | null): boolean | null {
+  const text = inUrl ?? (process.env.SKEIN_TRUST_RESTARTS || null);
+  if (text === null) return null;
+  if (text === 'true' || text === 'false') return text === 'true';
+  const setting = inUrl === null ? 'SKEIN_TRUST_RESTARTS' : "skein_trust_restarts in the store's URL";
+  throw new InvalidOptionError(`${setting} must be true or false`);
 }
 
 function parsePoolSize(text: string | null): number | null {

@@ -11,7 +11,7 @@
 import { byteaArray } from './array-parameter.ts';
 import type { FinalizedGroup } from './commit-group.ts';
 import type { Queryable } from './database.ts';
-import type { Prepared } from './session.ts';
+import { type Prepared, SERVER_SQL } from './session.ts';
 
 const sql = (condition: string, more: string): string => `
   WITH fence AS (
@@ -19,6 +19,7 @@ const sql = (condition: string, more: string): string => `
     FROM unnest($2::integer[], $3::integer[], $4::bigint[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
       AS g (n, id, incarnation, holder, previous, last, length, root)
     WHERE h.id = g.id AND h.incarnation = g.incarnation AND h.holder = g.holder AND h.commit_sequence = g.previous ${condition}
+      AND ($34::text IS NULL OR $34 = ${SERVER_SQL})
     RETURNING g.n, h.id, h.incarnation
   ), put AS (
     INSERT INTO skein.record SELECT id, room, "table", key, version, convert_from(value, 'UTF8')
@@ -45,7 +46,7 @@ const sql = (condition: string, more: string): string => `
 
 const STORE_VALUES = `, shared AS (
     INSERT INTO skein.large_value SELECT id, name, convert_from(value, 'UTF8')
-    FROM fence JOIN unnest($34::integer[], $35::bytea[], $36::bytea[]) AS v (n, name, value) USING (n) ON CONFLICT DO NOTHING
+    FROM fence JOIN unnest($35::integer[], $36::bytea[], $37::bytea[]) AS v (n, name, value) USING (n) ON CONFLICT DO NOTHING
   )`;
 /**
  * The statement for several groups skips any host that another transaction has locked, so that one locked host neither delays the
@@ -62,20 +63,20 @@ const COMMIT_LARGE_GROUPS: Prepared = { name: 'skein_commit_large_groups', text:
 
 /** Resolves with whether the group was written. */
 export async function writeGroup(database: Queryable, group: FinalizedGroup): Promise<boolean> {
-  return (await database.query(hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP, parameters([group]))).length === 1;
+  return (await database.query(hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP, parameters(database, [group]))).length === 1;
 }
 
 /** Resolves with the groups that were written. */
 export async function writeGroups(database: Queryable, groups: readonly FinalizedGroup[]): Promise<ReadonlySet<FinalizedGroup>> {
   const statement = groups.some(hasValues) ? COMMIT_LARGE_GROUPS : COMMIT_GROUPS;
-  return new Set((await database.query<{ n: number }>(statement, parameters(groups))).map(({ n }) => groups[n]!));
+  return new Set((await database.query<{ n: number }>(statement, parameters(database, groups))).map(({ n }) => groups[n]!));
 }
 
 function hasValues({ values }: FinalizedGroup): boolean {
   return values.length > 0;
 }
 
-function parameters(groups: readonly FinalizedGroup[]): readonly unknown[] {
+function parameters({ requiredServer = null }: Queryable, groups: readonly FinalizedGroup[]): readonly unknown[] {
   /**
    * Transposes one kind of row into array parameters: first an array with each row's group position, then one array per column.
    */
@@ -96,6 +97,7 @@ function parameters(groups: readonly FinalizedGroup[]): readonly unknown[] {
     ...columns(({ entries }) => entries, 'ibbbbb'),
     ...columns(({ erased }) => erased, 'i'),
     ...columns(({ journal }) => journal, 'iibb'),
+    requiredServer, // behind a pooler, a connection outlives a failover
     ...(groups.some(hasValues) ? columns(({ values }) => values, 'bb') : []),
   ];
 }

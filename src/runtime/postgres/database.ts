@@ -6,12 +6,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type * as Pg from 'pg';
 import { StoreError } from '../../core/ports/index.ts';
+import type { Checkpoint } from '../../core/protocol/index.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
 import { malformedUrl, parseAddress, type StoreAddress } from './address.ts';
 import { Connector } from './connector.ts';
 import { findDropped } from './dropped-connections.ts';
-import { databaseError, isConnectionLimit } from './errors.ts';
+import { databaseError, isConnectionLimit, OutageError } from './errors.ts';
 import { Primary, sever } from './primary.ts';
+import { isRestoreError } from './restore-sql.ts';
 import { type Listener, type Prepared, DatabaseSession } from './session.ts';
 
 const CONNECT_MS = 5000;
@@ -42,7 +44,18 @@ export interface DatabaseOptions {
   readonly onConnectionLimit?: (detail: string) => void;
 }
 
+/** Keeps a process that has state in memory from using a server that lacks that state's commits. */
+interface ServerWatcher {
+  trusts(server: string): boolean;
+  /** Resolves when `trusts` has its answer for this server. */
+  compare(server: string, connection: Queryable): Promise<void>;
+  /** Called when a write finds that earlier commits of this host are missing. The write fails afterwards. */
+  onLostCommits(host: string): Promise<void>;
+}
+
 export interface Queryable {
+  /** The only server on which commits may be written, if there is such a limit. */
+  readonly requiredServer?: string | null;
   /**
    * `bigint` columns are returned as strings. Without `values`, `text` may contain several statements, whose rows are not
    * returned. In `text`, `skein.`, `SCHEMA skein` and `'skein'` are replaced with the schema that the URL names.
@@ -56,6 +69,11 @@ export class Database implements Queryable {
    * it. A connection can outlive a restore, so it is also part of each read and each `COMMIT`, which takes no further round trip.
    */
   precondition: () => string | null = () => null;
+  watcher: ServerWatcher | null = null;
+  /** The run of PostgreSQL (`SERVER_SQL`) that answered first, until `watcher` accepts another. */
+  server = '';
+  /** By host name, its ledger after the last commit that was acknowledged through this pool. */
+  readonly acknowledged: Map<string, Pick<Checkpoint, 'size' | 'root'>> = new Map();
   readonly #address: StoreAddress;
   readonly #connector: Connector;
   /** Tracks which server is the primary. Its `search` probes all servers over new connections. */
@@ -109,7 +127,9 @@ export class Database implements Queryable {
     try {
       const waitMs = onConnectionLimit === undefined ? CONNECT_MS : LIMIT_WAIT_MS;
       const onLimit = ({ message }: Error): void => onConnectionLimit?.(`waiting up to ${waitMs / 1000} s: ${message}`);
-      (await database.#connect(waitMs, onLimit)).client.release();
+      const { client, server } = await database.#connect(waitMs, onLimit);
+      client.release();
+      database.server = server;
       return database;
     } catch (error) {
       await database.close();
@@ -130,7 +150,11 @@ export class Database implements Queryable {
     return this.#address.schema;
   }
 
-  get trustsRestarts(): boolean {
+  get requiredServer(): string | null {
+    return this.watcher && this.server;
+  }
+
+  get trustsRestarts(): boolean | null {
     return this.#address.trustsRestarts;
   }
 
@@ -192,6 +216,8 @@ export class Database implements Queryable {
       if (isWrapped) await query(session.begin);
       const result = await use({ query });
       if (isWrapped) await query(condition === null ? 'COMMIT' : `SELECT ${condition}; COMMIT`);
+      // A former primary may answer after the watcher has compared the new one.
+      if (this.watcher?.trusts(session.server) === false) throw this.#serverChanged();
       hasFailed = false;
       return result;
     } finally {
@@ -213,7 +239,7 @@ export class Database implements Queryable {
         const tried = this.#primary.current;
         const name = this.name;
         try {
-          return await this.#checkedWritable(await this.#connector.negotiate(() => this.#takeFromPool()));
+          return await this.#takeTrusted();
         } catch (cause) {
           const error = databaseError(name, cause);
           if (!error.retryable) throw error;
@@ -222,11 +248,34 @@ export class Database implements Queryable {
         }
       }
       const limit = errors.find(({ cause }) => isConnectionLimit(cause));
-      if (limit === undefined || performance.now() >= deadline) throw limit ?? errors.at(-1)!;
+      if (limit === undefined) throw errors.length === 1 ? errors[0]! : combineOutages(errors);
+      if (performance.now() >= deadline) throw limit;
       if (round === 1) onLimit?.(limit);
       this.#pauseGrowth();
       await sleep(fullJitter(round, RETRY_MS_FIRST, RETRY_MS_MAX, Math.random()));
     }
+  }
+
+  /** Discards the pool's connections to a former server. */
+  async #takeTrusted(): Promise<DatabaseSession> {
+    const client = await this.#connector.negotiate(() => this.#takeFromPool());
+    const isNew = !this.#sessions.has(client);
+    const session = await this.#checkedWritable(client);
+    const { watcher } = this;
+    if (watcher === null || watcher.trusts(session.server)) return session;
+
+    await watcher.compare(session.server, session).catch((error: unknown) => {
+      client.release(true);
+      throw error;
+    });
+    if (watcher.trusts(session.server)) return session;
+    client.release(true);
+    if (isNew) throw this.#serverChanged();
+    return this.#takeTrusted();
+  }
+
+  #serverChanged(): StoreError {
+    return new OutageError(`PostgreSQL at ${this.name} has restarted or failed over`);
   }
 
   /** Briefly caps the pool at its current size, so that requests queue instead of asking the server for more connections. */
@@ -257,8 +306,8 @@ export class Database implements Queryable {
       this.#sessions.set(client, session);
       client.once('end', () => this.#sessions.delete(client));
       await session.configure();
-      if (!(await this.#primary.accepts(client)))
-        throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
+      const remedy = this.#address.servers.length === 1 ? ': add the primary to the URL' : '';
+      if (!(await this.#primary.accepts(client))) throw new OutageError(`PostgreSQL at ${this.name} is a standby${remedy}`);
       const condition = this.precondition();
       if (condition !== null) await session.query(`SELECT ${condition}`);
       return session;
@@ -278,4 +327,10 @@ export class Database implements Queryable {
     if (dropped.length === 0) return;
     for (const [client, session] of this.#sessions) if (dropped.includes(session) || !this.#busy.has(client)) sever(client);
   }
+}
+
+/** Reports each server's answer. */
+function combineOutages(errors: readonly StoreError[]): StoreError {
+  const { cause } = errors.find(isRestoreError) ?? errors[0]!;
+  return new OutageError([...new Set(errors.map(({ message }) => message))].join('; '), cause);
 }

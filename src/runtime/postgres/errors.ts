@@ -46,11 +46,23 @@ const KNOWN: readonly Known[] = [
   [/^ .*(connection terminated|timeout|not queryable|connection error|establishing an SSL)/i, 'busy', 'did not answer'],
 ];
 
+/** The database cannot be used at present. Other errors with the code `busy` mean that something is locked. */
+export class OutageError extends StoreError {
+  constructor(message: string, cause?: unknown) {
+    super('busy', message, { cause });
+  }
+}
+
+export function isOutage(error: unknown): boolean {
+  return error instanceof OutageError || (error instanceof Error && isOutage(error.cause));
+}
+
 export function databaseError(server: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
   const text = codeAndMessage(cause);
   const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? [null, 'failed' as const, 'failed'];
   const message = `PostgreSQL at ${server} ${what} (${errorMessage(cause) || text.trim()})`;
+  if (code === 'busy') return new OutageError(message, cause);
   return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });
 }
 

@@ -1,6 +1,8 @@
 /** The storage ports implemented on PostgreSQL. The optional package `pg` is loaded by `Database.open`. */
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
+export { isOutage, OutageError } from './errors.ts';
+export { SERVER_SQL } from './session.ts';
 export { migrate } from './migrate.ts';
 export {
   CHECK_FLEET,
@@ -41,7 +43,7 @@ export { postgresErasable } from './erasable.ts';
 export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
-export { contradictsWitness, nodeWitnessPath, witnessLedgers } from './witness.ts';
+export { changeWitness, compareWitness, countLostEntries, nodeWitnessPath, witnessLedgers } from './witness.ts';
 export { type ImportedStore, importStore, storeFingerprint } from './import.ts';
 export { inlineLargeValues } from './large-value-inlining.ts';
 export { byteaArray } from './array-parameter.ts';

@@ -16,6 +16,9 @@ const IDLE_TRANSACTION_MS = 5000;
 // cost, which would trigger JIT compilation.
 const DIRECT_SETTINGS = "SET enable_seqscan = off; SET jit = off; SET default_transaction_isolation = 'read committed'";
 
+/** Identifies one run of one server. It changes with every restart and failover. */
+export const SERVER_SQL: string = 'extract(epoch FROM pg_postmaster_start_time())::numeric(20, 6)::text';
+
 /** A statement that each direct connection parses and plans once. */
 export interface Prepared {
   readonly name: string;
@@ -50,6 +53,8 @@ export class DatabaseSession {
   request: Request | null = null;
   /** True if even a single statement must be wrapped in `begin` to get READ COMMITTED. */
   needsTransaction = false;
+  /** The value of `SERVER_SQL` when the connection was made. A pooler may lead later statements elsewhere. */
+  server = '';
   readonly #schema: string;
   #isPooled = true;
   #isListening = false;
@@ -78,9 +83,10 @@ export class DatabaseSession {
 
   /** Detects a connection pooler, and applies the session settings if there is none. Call once, before the first statement. */
   async configure(): Promise<void> {
-    const [server] = await this.query<{ pid: number; isolation: string }>(
-      "SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation",
+    const [server] = await this.query<{ pid: number; isolation: string; id: string }>(
+      `SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation, ${SERVER_SQL} AS id`,
     );
+    this.server = server!.id;
     // At startup, a pooler gives the client a fake process id, so that it can route cancellations itself. A difference from the
     // server's real process id thus reveals a pooler.
     this.#isPooled = server!.pid !== (this.client as Pg.PoolClient & { readonly processID: number }).processID;

@@ -29,9 +29,10 @@ import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypt
 import { DIGESTED_REALM, PendingInputs } from '../embedded/store/history/journal.ts';
 import { CommitGroup, type Tenure } from './commit-group.ts';
 import { writeGroup } from './commit-statement.ts';
-import { databaseError } from './errors.ts';
+import { databaseError, OutageError } from './errors.ts';
 import { retryDuringOutage } from './outage.ts';
 import { readActiveRecords, readLedger, readRecords } from './records.ts';
+import { SERVER_SQL } from './session.ts';
 import { writeShared } from './shared-commits.ts';
 import { migrateStore } from './store-tables.ts';
 import { beginTenure, type LogicalHost } from './tenure.ts';
@@ -201,7 +202,7 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   async #write({ tenure, ended }: OpenState, group: CommitGroup): Promise<StoreError | null> {
-    const { database, compressesJournal } = this.#options;
+    const { database, name, compressesJournal } = this.#options;
     const finalized = group.finalize(compressesJournal?.());
     void vacuumRecords(database, finalized.puts.length + finalized.deletions.length);
     // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
@@ -211,11 +212,15 @@ export class PostgresStore implements Store, Ledger, Journal {
       (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, finalized))
         ? null
         : this.#diagnoseUnwritten(tenure, group);
-    return retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
+    const failure = await retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
+    const [, , , , , size, root] = finalized.fence;
+    if (failure === null) database.acknowledged.set(name, { size, root });
+    return failure;
   }
 
   /**
-   * Determines why a write statement changed nothing. There are three cases:
+   * Determines why a write statement changed nothing. There are four cases:
+   * - It reached another server than the one that this process trusts. It throws, so that the write is retried.
    * - An earlier attempt had committed, and only its reply was lost. This is a success, so it returns null.
    * - Another process has taken the host over.
    * - The database has lost commits that it had acknowledged.
@@ -223,14 +228,19 @@ export class PostgresStore implements Store, Ledger, Journal {
   async #diagnoseUnwritten({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
     // Reads the host's row with a no-op UPDATE instead of a SELECT. An UPDATE waits for a synchronous standby, so the commit that
     // it finds is known to be replicated.
-    const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
-      'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',
+    const { database, name } = this.#options;
+    const [row] = await database.query<{ incarnation: string; holder: string | null; commit_sequence: string; server: string }>(
+      `UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence, ${SERVER_SQL} AS server`,
       [id],
     );
+    if (row !== undefined && database.watcher?.trusts(row.server) === false) await database.watcher.compare(row.server, database);
+
     const isOurs = Number(row?.incarnation) === incarnation && row!.holder === holder;
     if (isOurs && Number(row!.commit_sequence) === last) return null;
+    if (isOurs && Number(row!.commit_sequence) === first - 1) throw new OutageError(`${this.#name} has moved to another server`);
     if (!isOurs && Number(row?.incarnation) >= incarnation)
       return new StoreError('failed', `${this.#name} was taken over by another process: this one must stop`);
+    await database.watcher?.onLostCommits(name);
     return new StoreError(
       'corrupt',
       `${this.#name} lacks commits up to ${first - 1}, which were acknowledged: the database was restored, or an asynchronous standby was promoted`,

@@ -10,9 +10,9 @@ import { noteKey, parseNote } from '../../core/protocol/checkpoint.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { signerBeside } from '../embedded/store/ledger/host-key.ts';
 import { readWitness, WITNESS_NAME, WitnessFile } from '../embedded/store/ledger/witness.ts';
-import type { Database } from './database.ts';
+import type { Database, Queryable } from './database.ts';
 import { type FleetStores, locatedHeads, unreachedLedgers } from './fleet-stores.ts';
-import { type LedgerHead, ledgerName } from './history-rows.ts';
+import { fleetHeads, type LedgerHead, ledgerName } from './history-rows.ts';
 import { consistencyProof, openCheckpoint, hostLedgerOrigin, recordedKeys, signHead } from './ledger-proofs.ts';
 import { isCollapsed, keepWitnessed, WITNESS_AWAY_DAYS_MAX } from './prune-collapse.ts';
 
@@ -62,16 +62,43 @@ export async function witnessLedgers(
   return problems;
 }
 
-/** Whether one of the fleet's ledgers in this database lacks entries that the witness at `path` has countersigned. */
-export async function contradictsWitness(database: Database, fleet: string, path: string): Promise<boolean> {
-  const seen = (readWitness(path)?.logs ?? []).flatMap(({ note }) => parseNote(note)?.checkpoint ?? []);
-  for (const head of seen.length === 0 ? [] : await locatedHeads([database], fleet, null)) {
-    const current = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
-    const known = seen.find(({ origin }) => origin === current.origin);
-    if (known === undefined || (await consistencyProof(database, head, known, current)) !== null) continue;
-    if (!(await isCollapsed(database, head, known.size))) return true;
+/** Compares the ledgers with what was `seen` of them. Returns, for each partition that has lost entries, at least how many. */
+export async function countLostEntries(
+  from: Queryable,
+  fleet: string,
+  seen: ReadonlyMap<string, Pick<Checkpoint, 'size' | 'root'>>,
+): Promise<Record<string, number>> {
+  const earlier = new Map(seen); // commits may be acknowledged after the heads are read
+  const lost: Record<string, number> = {};
+  for (const head of earlier.size === 0 ? [] : await fleetHeads(from, fleet)) {
+    const known = earlier.get(head.name);
+    if (known === undefined || (await consistencyProof(from, head, known, { size: head.length, root: head.root })) !== null)
+      continue;
+    if (!(await isCollapsed(from, head, known.size))) lost[head.name] = Math.max(1, known.size - head.length);
   }
-  return false;
+  return lost;
+}
+
+/** `countLostEntries` for what the witness at `path` has countersigned. */
+export async function compareWitness({ databases }: FleetStores, fleet: string, path: string): Promise<Record<string, number>> {
+  const logs = readWitness(path)?.logs ?? [];
+  const seen = new Map<string, Checkpoint>();
+  for (const head of logs.length === 0 ? [] : await locatedHeads(databases, fleet, null)) {
+    const note = parseNote(logs.find(({ origin }) => origin === hostLedgerOrigin(head))?.note ?? '');
+    if (note !== null) seen.set(head.name, note.checkpoint);
+  }
+  const counts = await Promise.all(databases.map((database) => countLostEntries(database, fleet, seen)));
+  return Object.fromEntries(counts.flatMap((lost) => Object.entries(lost)));
+}
+
+/** Opens the witness at `path` for one change. */
+export function changeWitness(path: string, change: (file: WitnessFile) => void): void {
+  const file = new WitnessFile(path);
+  try {
+    change(file);
+  } finally {
+    file.close();
+  }
 }
 
 /**

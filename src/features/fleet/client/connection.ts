@@ -148,16 +148,25 @@ export class FleetConnection {
     return isSufficient(this.fleet) ? this.fleet : this.request({ op: 'describe', allNodes: true });
   }
 
+  /** The log for one subscription. A node names its run of PostgreSQL (`server`), and refuses a cursor from another. */
   outputLog(types: readonly string[] = this.fleet.outputs): OutputLog {
+    let origin = {};
     return {
       types,
-      start: (name, from) => this.request({ op: 'start', name, ...(from === undefined ? {} : { from }) }),
+      start: async (name, from) => {
+        const outcome = await this.outcome({ op: 'start', name, ...(from === undefined ? {} : { from }) });
+        if ('error' in outcome) throw decodeError(outcome.error);
+        origin = 'server' in outcome ? { server: outcome.server } : {};
+        return outcome.value as number;
+      },
       read: (after, wait, signal) =>
-        this.request<Awaited<ReturnType<OutputLog['read']>>>({ op: 'read', after, wait }, signal).catch((error: unknown) => {
-          if (signal?.aborted !== true) throw error;
-          return [];
-        }),
-      acknowledge: (name, number) => this.request({ op: 'acknowledge', name, number }),
+        this.request<Awaited<ReturnType<OutputLog['read']>>>({ op: 'read', after, wait, ...origin }, signal).catch(
+          (error: unknown) => {
+            if (signal?.aborted !== true) throw error;
+            return [];
+          },
+        ),
+      acknowledge: (name, number) => this.request({ op: 'acknowledge', name, number, ...origin }),
     };
   }
 }

@@ -24,6 +24,8 @@ const REREAD_MS = 50;
  */
 export interface Envelope {
   readonly host?: string;
+  /** The run of PostgreSQL that the sending node trusts. */
+  readonly server?: string;
   readonly request: ControlRequest;
 }
 

@@ -18,7 +18,7 @@ import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
 import { keepAllHashes } from '../../../runtime/postgres/prune-collapse.ts';
 import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
-import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
+import { changeWitness, nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
 import { clusterPartition } from '../inspect/cluster-source.ts';
 import { indexInBackground } from '../search/indexer.ts';
 import { watchEvictions } from './evicted-letters.ts';
@@ -143,7 +143,14 @@ export async function startHistory(
   if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
   if (retention !== undefined)
     others.push(repeat('applying the retention', pruneIntervalMs(retention.maxAgeMs), () => applyRetention(retention)));
-  const stopServing = node.serve({ witness: async () => ({ ok: true, reading: readWitness(path) }) });
+  const stopServing = node.serve({
+    witness: async () => ({ ok: true, reading: readWitness(path) }),
+    // This is a request and not a row, so that a change to the database alone cannot make a witness forget.
+    async 'dismiss-losses'() {
+      changeWitness(path, (file) => file.dismissLosses());
+      return { ok: true };
+    },
+  });
   return {
     async close() {
       stop.abort();

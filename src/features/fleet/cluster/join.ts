@@ -10,6 +10,7 @@ import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import { type ControlAnswer, type ControlServer, createStateDirectory } from '../../../runtime/embedded/index.ts';
+import { OutageError } from '../../../runtime/postgres/index.ts';
 import { socketRequest } from '../client/socket-request.ts';
 import { checkDatabase, enterRoster } from './admission.ts';
 import { openDatabase } from './client.ts';
@@ -113,7 +114,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     return node;
   } catch (error) {
     await (node?.close() ?? disconnect());
-    throw error;
+    throw node?.watch.hasStopped === true ? new OutageError('the database changed while the node joined', error) : error;
   }
 }
 

@@ -16,6 +16,7 @@ import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
+import { RollbackWatch } from './rollback-watch.ts';
 import { everyNodeSupports, FEATURES, isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
@@ -48,6 +49,7 @@ export class Node implements ClusterNode {
   readonly labels: Labels;
   readonly fleet: FleetSettings;
   readonly database: Database;
+  readonly watch: RollbackWatch;
   /** The lease is renewed only if this resolves. */
   beforeRenewal: (() => Promise<void>) | undefined;
   readonly #parts: NodeParts;
@@ -77,8 +79,12 @@ export class Node implements ClusterNode {
     this.fleet = fleet;
     this.database = database;
     this.#parts = parts;
-    const transport: EnvelopeTransport = async (node, envelope, signal) =>
-      node.session === session ? this.receive(envelope) : (messenger?.send(node, envelope, signal) ?? null);
+    const transport: EnvelopeTransport = async (node, envelope, signal) => {
+      if (node.session === session) return this.receive(envelope);
+      // The server can change between two attempts to send one envelope.
+      return messenger?.send(node, `{"server":"${database.server}",${envelope.slice(1)}`, signal) ?? null;
+    };
+    this.watch = new RollbackWatch(this);
     this.#asker = new Asker(database, fleet, roster, transport, () => messenger?.problem ?? null);
     this.#holder = new PartitionHolder({
       database,
@@ -99,9 +105,10 @@ export class Node implements ClusterNode {
         ...initialNodeEntry(parts),
         ...this.#holder.offer,
         ...this.#sector,
+        ...this.watch.entry,
         state: this.#holder.isLeaving ? 'draining' : 'up',
       }),
-      beforeRenewal: () => this.beforeRenewal?.(),
+      beforeRenewal: () => this.watch.check().then(this.beforeRenewal),
       onRenewed: (renewed, wasCutOff) => this.#applyRenewal(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();
@@ -127,7 +134,7 @@ export class Node implements ClusterNode {
   }
 
   get hasLease(): boolean {
-    return this.#heartbeat.hasLease;
+    return this.#heartbeat.hasLease && !this.watch.hasStopped;
   }
 
   get view(): ClusterView {
@@ -177,6 +184,11 @@ export class Node implements ClusterNode {
     return this.#heartbeat.renew();
   }
 
+  stopWork(): void {
+    this.#holder.loseAll();
+    void this.watch.reopening.then(() => this.#asker.close());
+  }
+
   /** Publishes this node's row in the roster, and asks the other nodes to read it now instead of at their next renewal. */
   announce(): Promise<unknown> {
     return (this.#announcing = this.renew().then(() => {
@@ -224,6 +236,7 @@ export class Node implements ClusterNode {
   }
 
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void {
+    if (this.watch.hasStopped) return; // every service is failing for the one reason that the reopening reports
     if (change === 'acquired' || change === 'lease-lost') this.#counts[change] += 1;
     this.#parts.onEvent({ kind: 'cluster', change, level, node: this.name, ...(host === undefined ? {} : { host }), detail });
   }
@@ -267,7 +280,8 @@ export class Node implements ClusterNode {
 
   /** Answers a JSON-encoded request, which is addressed to one of this node's hosts or, without `host`, to the node itself. */
   async receive(envelope: string): Promise<string> {
-    const { host, request } = JSON.parse(envelope) as Envelope;
+    const { host, server, request } = JSON.parse(envelope) as Envelope;
+    if (host !== undefined && !this.watch.mayAnswer(server)) return 'null';
     const text = JSON.stringify(await (host === undefined ? this.answer(request) : this.#answerFor(host, request)));
     if (Buffer.byteLength(text) <= MESSAGE_BYTES_MAX) return text;
     return JSON.stringify({ ok: false, detail: `the answer to ${request.verb} exceeds the limit of 16 MiB` });
@@ -317,6 +331,8 @@ export class Node implements ClusterNode {
   /** Applies the roster after a lease renewal. `wasCutOff` is true if the previous renewal failed or was late. */
   #applyRenewal(roster: Roster, wasCutOff: boolean): void {
     this.#asker.updateRoster(roster);
+    this.watch.applyRoster(roster);
+    if (this.watch.hasStopped) return;
     this.#holder.applyRoster(roster, wasCutOff);
     // An outage of the database expires every lease. Nodes of an earlier release get time to renew theirs.
     if (wasCutOff) this.#enableFrom = Math.max(this.#enableFrom, performance.now() + this.fleet.leaseMs);

@@ -10,7 +10,7 @@
  * - users: erases end users' data
  */
 import { dirname } from 'node:path';
-import { getField, SkeinError } from '../../../core/kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
@@ -26,6 +26,7 @@ import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { applicationMethods, serveTokens, tokenMethods, userFields } from '../users/methods.ts';
+import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
@@ -34,6 +35,7 @@ import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
 import { joinCluster } from './join.ts';
+import { startLossLedger } from './lost-commits.ts';
 import { startMemory } from './memory/memory.ts';
 import { MESH_LEDGER } from './mesh/mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh/mesh-link.ts';
@@ -48,9 +50,6 @@ import { clusterTokenSource } from './users/user-tokens.ts';
 import { hasErasuresToRepeat, startUsers } from './users/users.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { hostId } from '../../../platform/host-address.ts';
-
-/** What the erasure of a calling fleet asks of this one. */
-const ERASURE_OPS: ReadonlySet<unknown> = new Set(['describe', 'forget-user']);
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -82,21 +81,28 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
   const addPlugin = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
   addPlugin(limitYoungGeneration());
   addPlugin(limitOldGeneration());
+  const onWait = (detail: string): void => {
+    context.onWait?.(detail);
+    if (context.report === undefined) process.emitWarning(detail, 'SkeinWarning');
+    else context.report({ kind: 'cluster', change: 'waiting', level: 'warn', node: node.name, detail });
+  };
+  void node.watch.reopening.then(onWait);
   const link = new ClusterMeshLink(node, clock, definition.retention);
   const calls = Promise.withResolvers<Partitions['calls']>();
   return {
     mesh: { link, calls: calls.promise, cluster: node, clock },
+    reopening: node.watch.reopening,
+    isOutdated: () => node.watch.hasStopped,
     async start(mesh) {
       void failure.promise.then(context.onFailed);
       const regions = addPlugin(await startRegions(node, definition, openOptions));
       const guard = addPlugin(
         new RestoreGuard(node, {
           region: regions.own,
+          stores: regions.stores,
           hasUsers: Object.keys(userFields(definition)).length > 0,
-          signal: openOptions.signal ?? stopping.signal,
-          onWait: (reason) =>
-            context.report === undefined ? process.emitWarning(reason, 'SkeinWarning') : node.emit('waiting', 'warn', reason),
-          onFailed: failure.resolve,
+          signal: AbortSignal.any([openOptions.signal ?? stopping.signal, stopping.signal]),
+          onWait,
         }),
       );
       await guard.start();
@@ -156,11 +162,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       });
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
-      const answer: CommandServer['answer'] = async (request) =>
-        isErasing && !ERASURE_OPS.has(getField(request['request'], 'op'))
-          ? { ok: false, detail: 'the node is starting' }
-          : server.answer(request);
-      addPlugin({ close: node.serve({ fleet: answer }) });
+      addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
       if ((await node.cipher()) !== null)
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
@@ -171,6 +173,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       isErasing = false;
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
+      addPlugin(await startLossLedger(node, stopping.signal));
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
       if (definition.retention !== undefined)
         addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));

@@ -56,6 +56,10 @@ export interface NodeInfo {
    * that are enabled for the fleet. Absent on a node of Skein 0.3.0.
    */
   readonly features?: readonly string[];
+  /** The run of PostgreSQL on which it has found all of its commits. Absent on a node of Skein 0.5.0, like `renewedAt`. */
+  readonly server?: string;
+  /** When it last renewed its lease, on its own clock. It grows with every renewal. */
+  readonly renewedAt?: number;
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
   readonly expiresAt: number;

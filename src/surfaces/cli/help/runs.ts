@@ -131,6 +131,7 @@ export const RUNNING: Commands = {
         implicit: '30',
         help: 'list the spending of the last DAYS days by day, agent, model and user',
       },
+      'dismiss-loss': { type: 'boolean', help: 'dismiss the report of commits that the database of a cluster has lost' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },

@@ -113,7 +113,11 @@ export interface NodeReply {
 }
 
 /** Sends a request to every node. A node that does not answer gets a failed reply with the reason. */
-export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'health' | 'metrics'): Promise<NodeReply[]> {
+export function askNodes(
+  link: ClusterLink,
+  nodes: readonly NodeInfo[],
+  verb: 'health' | 'metrics' | 'dismiss-losses',
+): Promise<NodeReply[]> {
   const ask = (node: NodeInfo): Promise<ControlAnswer> =>
     link.ask({ node: node.name }, { verb }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {
       if (!(error instanceof SkeinError)) throw error;

@@ -12,7 +12,15 @@ import { noteErasures, noteId, readDeletedChats, readErasures, readRevocations }
 import { eraseChatDecisions } from '../../users/node-data.ts';
 import { readLocalRevocations } from '../../users/revocations.ts';
 import type { ChatNote, ErasureNote } from '../../users/types.ts';
-import { addPendingChats, appendToLog, type LogHead, mergeRevocations, readLog, readLogHead } from './erasure-log.ts';
+import {
+  addPendingChats,
+  appendToLog,
+  type LogHead,
+  mergeRevocations,
+  readLastNote,
+  readLog,
+  readLogHead,
+} from './erasure-log.ts';
 import { addPendingErasures, addPendingMemories, listErasures } from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
 import { isLive } from '../roster.ts';
@@ -22,7 +30,14 @@ import type { ClusterNode, FleetSettings, NodeInfo } from '../types.ts';
 const ERASURE_MS = 120_000;
 
 /** How far a copy has followed the log. `cluster` is the fleet's id. */
-type Position = LogHead & { readonly cluster: string; readonly node: string; readonly peers: readonly string[] };
+interface Position extends LogHead {
+  readonly cluster: string;
+  readonly node: string;
+  readonly peers: readonly string[];
+  /** The run of PostgreSQL that it followed. Version 0.5.0 wrote neither this nor `lastNote`. */
+  readonly server?: string;
+  readonly lastNote?: string | null;
+}
 
 export class ErasureCopy {
   /** Null in a new state directory, and in one of version 0.4.0. */
@@ -53,6 +68,22 @@ export class ErasureCopy {
   /** Keeps the position as it was before a restore. */
   freeze(): void {
     this.#isFrozen = true;
+  }
+
+  /** A node that has lost commits ran later than anything in the database, even if it had yet to follow `head`. */
+  outrank(head: LogHead): void {
+    if (this.position?.settledAt === head.settledAt && this.position.version < head.version)
+      this.#save({ ...this.position, ...head });
+  }
+
+  /** Whether the database lacks a part of the log that this copy has. Its version may have grown again since. */
+  async isAhead(head: LogHead): Promise<boolean> {
+    const { position } = this;
+    if (position === null || position.settledAt < head.settledAt) return false;
+    if (compareHeads(position, head) > 0) return true;
+    const query = 'SELECT 1 FROM skein.erasure_log WHERE fleet = $1 AND id = $2';
+    const { database, fleet } = this.#node;
+    return position.lastNote != null && (await database.query(query, [fleet.name, position.lastNote])).length === 0;
   }
 
   /** Adds to the cluster's log, and brings this copy up to date. */
@@ -143,15 +174,21 @@ export class ErasureCopy {
     const missed = chats.filter((chat) => !known.has(noteId(chat)));
     if (missed.length > 0) eraseChatDecisions({ home, directory: this.#directory }, missed);
     await this.exchangeRevocations();
-    const position = this.#positionAt(head, nodes.filter(isPeer));
-    writeAtomicSync(this.#path, JSON.stringify(position), { mode: 0o600, flush: true });
-    this.position = position;
+    const lastNote = await readLastNote(database, fleet.name);
+    if (this.#isFrozen) return;
+    this.#save(this.#positionAt(head, nodes.filter(isPeer), lastNote));
     this.#readUpTo = head.version;
   }
 
-  #positionAt(head: LogHead, nodes: readonly NodeInfo[]): Position {
-    const { name: node, fleet } = this.#node;
-    return { ...head, cluster: fleet.id, node, peers: nodes.map(({ name }) => name).filter((name) => name !== node) };
+  #save(position: Position): void {
+    writeAtomicSync(this.#path, JSON.stringify(position), { mode: 0o600, flush: true });
+    this.position = position;
+  }
+
+  #positionAt(head: LogHead, nodes: readonly NodeInfo[], lastNote = this.position?.lastNote ?? null): Position {
+    const { name: node, fleet, database } = this.#node;
+    const peers = nodes.map(({ name }) => name).filter((name) => name !== node);
+    return { ...head, cluster: fleet.id, node, peers, server: database.server, lastNote };
   }
 }
 

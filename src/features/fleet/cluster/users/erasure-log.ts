@@ -45,10 +45,20 @@ export function requireVersionSql(fleet: string, version: number): string {
   return `skein.require_erasures(${textSql(fleet)}, ${version})`;
 }
 
-/** Whether the server has restarted since `confirmServer`. A restored snapshot looks the same. */
+/**
+ * Whether the server has restarted since `confirmServer`. A restored snapshot looks the same. By default that counts only if
+ * a node already waits because of it.
+ */
 export async function hasRestarted(database: Database, fleet: string): Promise<boolean> {
-  const query = 'SELECT 1 FROM skein.erasure_head WHERE fleet = $1 AND server_started <> pg_postmaster_start_time()';
-  return !database.trustsRestarts && (await database.query(query, [fleet])).length > 0;
+  const query = `SELECT 1 FROM skein.erasure_head
+    WHERE fleet = $1 AND server_started <> pg_postmaster_start_time() AND coalesce(NOT $2::boolean, is_waiting)`;
+  return (await database.query(query, [fleet, database.trustsRestarts])).length > 0;
+}
+
+/** The id of the log's newest note, or null. */
+export async function readLastNote(database: Database, fleet: string): Promise<string | null> {
+  const query = 'SELECT id FROM skein.erasure_log WHERE fleet = $1 ORDER BY version DESC LIMIT 1';
+  return (await database.query<{ id: string }>(query, [fleet]))[0]?.id ?? null;
 }
 
 /** Records that this run of the server has every erasure, if its log has reached `version`. Returns whether that was news. */
@@ -62,7 +72,7 @@ export async function confirmServer(
   const changed = await database.query(
     `UPDATE skein.erasure_head SET server_started = ${started}, is_waiting = false
      WHERE fleet = $1 AND version >= $2 AND (is_waiting OR server_started IS DISTINCT FROM ${started}) RETURNING 1`,
-    [fleet, version, watchesRestarts && !database.trustsRestarts],
+    [fleet, version, watchesRestarts && database.trustsRestarts === false],
   );
   return changed.length > 0;
 }

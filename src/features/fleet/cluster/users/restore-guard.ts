@@ -1,22 +1,28 @@
 /**
- * Keeps a node from working on a restored database that may lack erasures or revocations. A starting node waits for the list. A
- * running node stops, because its memory replica and its caches are ahead of the database. If the fleet has neither end users nor
- * remote members, its nodes are only degraded.
+ * Keeps a node from working on a database that went back, and may lack erasures or revocations. A starting node waits until the
+ * nodes' copies or an operator have supplied the list. A running node reopens (see `RollbackWatch`), and so starts again. If the
+ * fleet has neither end users nor remote members, its nodes do not wait, and are only degraded.
  *
- * A restart of the server cannot be told from a restored snapshot. A node that ran through it confirms it, and so do the copies of
- * the nodes that ran last. Otherwise it counts as a restore, if the fleet has end users or remote members.
+ * That takes evidence: another identity, or a copy or witness that is ahead. A restored snapshot may leave none, so
+ * `skein_trust_restarts=false` also counts every restart of the server that no node ran through.
  */
 /* oxlint-disable no-await-in-loop -- polling */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import {
+  changeWitness,
+  compareWitness,
   type Database,
+  FLEET_REALM,
+  type FleetStores,
   HAS_RESTARTED,
   isRestoreError,
+  ledgerName,
   migrateHistory,
+  nodeWitnessPath,
   retryDuringOutage,
 } from '../../../../runtime/postgres/index.ts';
-import { compareHeads, ErasureCopy } from './erasure-copy.ts';
+import { ErasureCopy } from './erasure-copy.ts';
 import {
   confirmServer,
   createErasureLog,
@@ -27,24 +33,28 @@ import {
   requireVersionSql,
 } from './erasure-log.ts';
 import { hasTable } from './erasure-table.ts';
+import { type Loss, migrateLosses, recordLoss } from '../lost-commits.ts';
 import type { Node } from '../node.ts';
 import type { OwnRegion } from '../regions/start.ts';
-import { describeRestore, hasUsersOrMembers, markErasuresApplied, RestoreCheck } from './restore-notice.ts';
+import { describeRestore, hasUsersOrMembers, isRestartUnconfirmed, markErasuresApplied, RestoreCheck } from './restore-notice.ts';
 import { RegionGuard } from './region-guard.ts';
 import { everyNodeSupports } from '../roster.ts';
 import type { ChatNote, ErasureNote } from '../../users/types.ts';
 import type { NodePlugin } from '../types.ts';
 
 const POLL_MS = 500;
+const LOST_ENTRIES = 'it has lost entries. If a restore or a failover explains that, run skein status --dismiss-loss';
+const UNCONFIRMED_RESTART =
+  'has restarted, and no running node has confirmed that it lost nothing. If it is a restored snapshot, run skein forget --apply FILE now';
 
 interface GuardOptions {
   readonly region: OwnRegion | null;
+  readonly stores: () => Promise<FleetStores>;
   /** Whether a contract names end users. */
   readonly hasUsers: boolean;
   /** Ends a wait with a `ClosedError`. */
   readonly signal: AbortSignal;
   readonly onWait: (reason: string) => void;
-  readonly onFailed: (error: Error) => void;
 }
 
 export class RestoreGuard implements NodePlugin {
@@ -54,7 +64,7 @@ export class RestoreGuard implements NodePlugin {
   readonly #checks: readonly RestoreCheck[];
   readonly #region: RegionGuard | null;
   readonly #closed = new AbortController();
-  #state: 'starting' | 'following' | 'degraded' | 'failed' = 'starting';
+  #state: 'starting' | 'following' | 'degraded' = 'starting';
   #problem = '';
   #reason: string | null = null;
   #upkeep: Promise<unknown> | null = null;
@@ -67,6 +77,7 @@ export class RestoreGuard implements NodePlugin {
     this.#node = node;
     this.#options = options;
     this.#region = options.region && new RegionGuard(node, options.region.database);
+    if (options.region !== null) node.watch.watchRegion(options.region.database);
     this.#checks = [new RestoreCheck(node, null), ...(options.region === null ? [] : [new RestoreCheck(node, options.region)])];
   }
 
@@ -78,18 +89,17 @@ export class RestoreGuard implements NodePlugin {
     await createErasureLog(database, fleet.name);
     await migrateHistory(database); // the views in a backup of an earlier release refuse nothing
     await this.#region?.start();
-    const head = await readLogHead(database, fleet.name);
-    // A disk snapshot keeps the database's identity.
-    if (position !== null && compareHeads(position, head) > 0) await this.#checks[0]!.markRestored(head);
-    if (position === null && head.settledAt === 0)
-      for (const check of this.#checks) if (await check.contradictsWitness()) await check.markRestored(head);
+    await migrateLosses(database);
+    node.watch.onLoss = (loss) => this.#onLoss(loss);
+    await this.#compareCopies();
     const isRestarted = (await hasRestarted(database, fleet.name)) && (await this.#needsList());
     const isRestored = (await this.#findRestore()) !== null;
     const { settledAt } = await readLogHead(database, fleet.name);
     if (isRestored || settledAt > (position?.settledAt ?? 0)) await this.copy.putBack();
-    else if (isRestarted) await this.copy.putBackUnlogged();
+    else if (isRestarted || (position !== null && position.server !== database.server)) await this.copy.putBackUnlogged();
     node.serve({ health: async () => ({ ok: true, reasons: [this.#reason ?? 'the node is starting'], halts: [] }) });
     if (isRestored || isRestarted) await this.waitUntil(() => this.#collectCopies());
+    else if (await isRestartUnconfirmed(node)) node.report('warn', `PostgreSQL at ${database.name} ${UNCONFIRMED_RESTART}`);
     if (this.#state === 'starting') await this.#startFollowing();
     node.monitor({ degraded: () => (this.#state === 'degraded' ? [this.#problem] : []) });
     node.beforeRenewal = () => this.#checkLog();
@@ -179,8 +189,7 @@ export class RestoreGuard implements NodePlugin {
 
   /** Runs before each renewal of the lease, and stops the node if the database has lost an erasure. */
   async #checkLog(): Promise<void> {
-    const { heartbeatDatabase: database, fleet } = this.#node;
-    if (this.#state === 'failed') throw new Error(this.#problem);
+    const { heartbeatDatabase: database, fleet, watch } = this.#node;
     const isFollowing = this.#state === 'following';
     const known = this.#knownVersion;
     const head = await readLogHead(database, fleet.name).catch(async (error: unknown): Promise<LogHead> => {
@@ -191,8 +200,14 @@ export class RestoreGuard implements NodePlugin {
       return { version: 0, settledAt: 0 };
     });
     if (isFollowing && head.version < known) {
-      await this.#onRestored(describeRestore(database), head);
-      return this.#checkLog();
+      watch.reportLoss({ server: watch.entry.server, entries: {}, since: null });
+      return watch.check();
+    }
+    if (isFollowing && watch.isComparing) {
+      // If a peer was lost with the old server, this node reopens, and must not take the new one for a restore then.
+      await this.#checks[0]!.confirmFailover();
+      await confirmServer(database, fleet.name, known, this.#watchesRestarts);
+      this.#checkedAt = -Infinity;
     }
     this.#version = head.version;
     if (this.#closed.signal.aborted) return;
@@ -208,7 +223,10 @@ export class RestoreGuard implements NodePlugin {
       const wasCutOff = this.#checkedAt === -Infinity;
       const restored = await this.#findRestore();
       this.#checkedAt = performance.now();
-      if (restored !== null) return this.#onRestored(describeRestore(restored), null);
+      if (restored !== null) {
+        if (this.#state === 'following') this.#node.watch.reopen(`PostgreSQL at ${restored.name} was restored`);
+        return;
+      }
       if (this.#state === 'degraded') return this.#startFollowing();
       await this.copy.exchangeRevocations({ withRegistry: wasCutOff });
       await this.confirmRegion();
@@ -216,20 +234,41 @@ export class RestoreGuard implements NodePlugin {
     if (this.#state === 'following' && this.copy.isBehind(head)) await this.copy.follow();
   }
 
-  /** `fallen` is the log's head, if only that shows the restore. */
-  async #onRestored(problem: string, fallen: LogHead | null): Promise<void> {
+  /** Looks for evidence in the node's state directory. */
+  async #compareCopies(): Promise<void> {
+    const { database, fleet, home } = this.#node;
+    const { position } = this.copy;
+    const head = await readLogHead(database, fleet.name);
+    const isAhead = await this.copy.isAhead(head);
+    const isNewServer = position?.server === undefined ? head.settledAt === 0 : position.server !== database.server;
+    const wasSettled = position !== null && position.settledAt < head.settledAt;
+    // Without any of these signs, a shorter ledger is tampering, which the witness reports.
+    if (!isAhead && !isNewServer && !wasSettled && (await this.#findRestore()) === null) return;
+
+    const path = nodeWitnessPath(home, fleet.name);
+    const entries = await compareWitness(await this.#options.stores(), fleet.name, path);
+    if (!isAhead && Object.keys(entries).length === 0) return;
+    await this.#recordLoss({ server: database.server, entries, since: null }, head);
+    changeWitness(path, (file) => {
+      for (const name of Object.keys(entries))
+        file.recordLoss(ledgerName({ realm: FLEET_REALM, name }), LOST_ENTRIES, Date.now());
+    });
+  }
+
+  async #onLoss(loss: Loss): Promise<void> {
     const { heartbeatDatabase: database, fleet } = this.#node;
-    if (this.#state !== 'following') return;
     this.copy.freeze();
-    if (fallen !== null && fallen.settledAt <= this.copy.position!.settledAt) {
-      await createErasureLog(database, fleet.name);
-      await this.#checks[0]!.markRestored(fallen);
-    }
-    if (!(await this.#needsList())) return this.#degrade(problem);
-    this.#state = 'failed';
-    this.#problem =
-      'the database was restored while this node ran: start it again with the same state directory, which has the erasures';
-    this.#options.onFailed(new SkeinError('unavailable', this.#problem));
+    await createErasureLog(database, fleet.name);
+    const head = await readLogHead(database, fleet.name);
+    if (this.#state === 'following') this.copy.outrank(head);
+    await this.#recordLoss(loss, head);
+  }
+
+  /** Also makes the other nodes reopen, unless the list was supplied since this node's copy last followed the log. */
+  async #recordLoss(loss: Loss, head: LogHead): Promise<void> {
+    const { settledAt = 0, version = 0 } = this.copy.position ?? {};
+    if (head.settledAt <= settledAt) await this.#checks[0]!.markRestored(head);
+    await recordLoss(this.#node, `${settledAt} ${version}`, loss);
   }
 
   #degrade(problem: string): void {

@@ -12,15 +12,16 @@ import { SkeinError } from '../../../../core/kernel/index.ts';
 import {
   CHECK_FLEET,
   type Database,
+  FLEET_REALM,
   fleetHeads,
   IDENTITY_SQL,
   isRestoreError,
   migrateHistory,
+  OF_FLEET,
   textSql,
   userKeysSql,
   WAS_RESTORED,
 } from '../../../../runtime/postgres/index.ts';
-import { contradictsWitness, nodeWitnessPath } from '../../../../runtime/postgres/witness.ts';
 import { compareHeads, readPosition } from './erasure-copy.ts';
 import { createErasureLog, type LogHead, readLogHead } from './erasure-log.ts';
 import { hasTable } from './erasure-table.ts';
@@ -77,7 +78,7 @@ export async function markErasuresApplied(database: Database, fleet: string): Pr
   await database.query(
     `UPDATE skein.erasure_head SET settled_at = greatest(settled_at + 1, $2), is_waiting = false,
        server_started = CASE WHEN server_started IS NOT NULL AND NOT $3 THEN pg_postmaster_start_time() END WHERE fleet = $1`,
-    [fleet, Date.now(), database.trustsRestarts],
+    [fleet, Date.now(), database.trustsRestarts === true],
   );
   await recordIdentity(database, fleet);
 }
@@ -91,6 +92,16 @@ export async function recordIdentity(database: Database, fleet: string): Promise
      ON CONFLICT (fleet, region) DO UPDATE SET copy = $3, server = $4, timeline = $5`,
     [fleet, MAIN, copy, server, timeline],
   );
+}
+
+/** Whether the server has restarted since the fleet's last commit, and no other node is up that could have compared it. */
+export async function isRestartUnconfirmed({ database, fleet, view }: ClusterNode): Promise<boolean> {
+  const query = `SELECT 1 FROM skein.host WHERE ${OF_FLEET}
+    HAVING max(committed_at) BETWEEN 1 AND extract(epoch FROM pg_postmaster_start_time()) * 1000`;
+  const isWorking = view.nodes.some(
+    ({ state, server, accepts }) => state === 'up' && server === database.server && accepts.length > 0,
+  );
+  return !isWorking && (await database.query(query, [FLEET_REALM, fleet.name])).length > 0;
 }
 
 /** Checks a node's main database, or that of its region. */
@@ -144,10 +155,13 @@ export class RestoreCheck {
     return false;
   }
 
-  async contradictsWitness(): Promise<boolean> {
-    const { home, fleet } = this.#node;
-    await migrateHistory(this.database);
-    return contradictsWitness(this.database, fleet.name, nodeWitnessPath(home, fleet.name));
+  /** Records the new timeline of the main database, which has this node's commits. */
+  async confirmFailover(): Promise<void> {
+    const { heartbeatDatabase, fleet } = this.#node;
+    const { timeline } = await readIdentity(heartbeatDatabase);
+    const update =
+      'UPDATE skein.erasure_origin SET timeline = $4 WHERE fleet = $1 AND region = $2 AND timeline = $3 AND $3 <> $4';
+    await heartbeatDatabase.query(update, [fleet.name, MAIN, this.#matched?.timeline, timeline]);
   }
 
   /** A fleet that is new in a restored database has no history yet. */

@@ -122,6 +122,19 @@ export class WitnessFile {
     });
   }
 
+  /** Starts afresh with a ledger that has lost entries. Its last checkpoint stays as evidence, until `dismissLosses`. */
+  recordLoss(name: string, detail: string, now: Millis): void {
+    transaction(this.#database, () => {
+      this.#database.prepare("INSERT OR IGNORE INTO split SELECT origin, ?, note, '' FROM log WHERE name = ?").run(detail, name);
+      this.#database.prepare('DELETE FROM log WHERE name = ?').run(name);
+      this.#signCombinedRoot(now);
+    });
+  }
+
+  dismissLosses(): void {
+    this.#database.exec("DELETE FROM split WHERE offered = ''");
+  }
+
   close(): void {
     this.#database.close();
   }

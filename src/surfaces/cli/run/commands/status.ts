@@ -1,15 +1,18 @@
 /**
  * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
- * For a mesh or a cluster, it shows their status instead. It changes nothing.
+ * For a mesh or a cluster, it shows their status instead. Only `--dismiss-loss` changes anything.
  */
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
+import { failure } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { operate } from '../../deployment.ts';
 
 export async function statusCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
+  if (flags.on('dismiss-loss')) return dismissLoss(flags, surface);
   if (namesMesh(word)) {
     const { askMesh } = await import('../../mesh/client.ts');
     return askMesh({ verb: 'status', target: normalizeMeshTarget(word) ?? 'mesh' }, flags, surface);
@@ -29,5 +32,13 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
           ? [...spendingLines(spending, style).slice(1), '', ...text(style)] // without the blank line that precedes the section
           : [...text(style), ...spendingLines(spending, style)],
     };
+  });
+}
+
+function dismissLoss(flags: Parsed, surface: Surface): Promise<Reply> {
+  return operate(flags, surface, hostTarget(flags.words[0] ?? null), async (deployment) => {
+    if (deployment.kind !== 'postgres') throw failure('usage', '--dismiss-loss needs a cluster', 'pass --store');
+    const notes = await deployment.dismissLoss(surface.env['SKEIN_ON_BEHALF_OF']);
+    return { document: { schema: 'skein.loss-dismissed.v1', notes }, text: () => notes.map((note) => clean(note)) };
   });
 }
