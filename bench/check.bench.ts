@@ -117,6 +117,7 @@ function figures(repositories: readonly Repository[], rows: readonly Row[], repe
     (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
   );
   const uncached = rows.flatMap(({ cpu }) => (cpu === undefined ? [] : cpu.uncached / cpu.plain));
+  const cached = rows.flatMap(({ cpu, baseCached }) => (cpu && baseCached ? baseCached.cpuSeconds / cpu.plain : []));
   const count = (name: string, found: readonly unknown[]): Measurement => ({
     name,
     unit: '',
@@ -139,6 +140,7 @@ function figures(repositories: readonly Repository[], rows: readonly Row[], repe
     ),
     ...costWithCachedBase(rows, false),
     ...costWithCachedBase(rows, true),
+    { name: 'The worst CPU time with the base cached', unit: 'plain runs', samples: [Math.max(...cached)], target: { value: 3 } },
     { name: 'CPU time of a check, with nothing cached', unit: 'plain runs', samples: uncached, target: { value: 2.5 } },
     { name: 'The worst of those', unit: 'plain runs', samples: [Math.max(...uncached)], target: { value: 4 } },
     {
