@@ -5,11 +5,13 @@ export { checkActivity, type Accepted, type Examined, type CheckRules, type Stag
 export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } from './checker.ts';
 export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detection/detect.ts';
+export { EDIT_JEST_CONFIG } from './events/jest-config.ts';
 export { preloadInPython } from './events/python.ts';
 export { shimPrograms } from './events/shims.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';
 export { isStatic, withPrerequisites } from './selection/static-checks.ts';
+export { scanImports } from './selection/imports.ts';
 export { grepTree } from './tree-search.ts';
 export { filesOfTests, loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirstFailure } from './selection/narrow-tests.ts';
 export { isWithin } from './detection/projects.ts';

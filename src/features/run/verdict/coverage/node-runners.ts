@@ -7,7 +7,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { readRegularFile } from '../../checks/io/index.ts';
+import { EDIT_JEST_CONFIG, readRegularFile } from '../../checks/io/index.ts';
 import type { CollectorInput } from './collector.ts';
 
 /** The command that adds a development dependency, by the lock file of its package manager. */
@@ -85,7 +85,7 @@ export class NodeRunners {
 }
 
 /** Plain JavaScript for any Node that a project may use. It logs `PID RUNNER STATE DETAIL CWD`, separated by tabs. */
-const RUNNER_HOOKS: string = String.raw`
+const RUNNER_HOOKS: string = String.raw`${EDIT_JEST_CONFIG}
 const fs = require('fs'), path = require('path'), Module = require('module');
 const reportDirectory = path.join(SETTINGS.directory, 'report-' + process.pid);
 
@@ -102,6 +102,7 @@ function takeOver(...event) {
   else delete process.env.NODE_OPTIONS;
 }
 
+// Only Jest's resolved configuration tells whether the project collects coverage itself.
 function withJestCoverage(result) {
   if (process.argv.some((arg) => /^--no-coverage$|^--coverage=false$/.test(arg))) {
     takeOver('jest', 'off', '');
@@ -121,20 +122,6 @@ function withJestCoverage(result) {
     ...result,
     globalConfig: Object.freeze({ ...globalConfig, ...settings }),
     configs: isOwn ? configs : configs.map((config) => Object.freeze({ ...config, ...files, coveragePathIgnorePatterns: [] })),
-  };
-}
-
-// Only Jest's resolved configuration tells whether the project collects coverage itself.
-function hookJest() {
-  const load = Module._load;
-  Module._load = function (request) {
-    const loaded = load.apply(this, arguments);
-    if (request !== 'jest-config' || typeof loaded.readConfigs !== 'function') return loaded;
-    const readConfigs = (...args) => {
-      const result = loaded.readConfigs(...args);
-      return typeof result.then === 'function' ? result.then(withJestCoverage) : withJestCoverage(result);
-    };
-    return Object.create(loaded, { readConfigs: { value: readConfigs, enumerable: true } });
   };
 }
 
@@ -168,6 +155,6 @@ function hookVitest(entry) {
 
 if (require('worker_threads').isMainThread && !process.env.NODE_TEST_CONTEXT) {
   if (/\/(vitest\/vitest\.mjs|\.bin\/vitest)$/.test(process.argv[1] || '')) hookVitest(fs.realpathSync(process.argv[1]));
-  else hookJest();
+  else editJestConfig(withJestCoverage);
 }
 `;

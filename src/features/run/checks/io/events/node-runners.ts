@@ -1,4 +1,5 @@
 /** The part of the preloaded script that listens to each JavaScript runner. It uses the functions that node.ts defines. */
+import { EDIT_JEST_CONFIG } from './jest-config.ts';
 import { INSIDE_RUNNER } from './protocol.ts';
 
 /** Listens to the documented events of a `TestsStream`. `--test-reporter` would replace the default reporter. */
@@ -50,23 +51,11 @@ function listenToNodeTest(on) {
 `;
 
 /** Appends this script, as a reporter, to the resolved configuration. `--reporters` would replace the project's own. */
-const JEST = String.raw`
-function hookJest() {
-  const addReporter = (result) => {
-    if (!result || !result.globalConfig) return result;
-    const reporters = [...(result.globalConfig.reporters || [['default', {}]]), [__filename, {}]];
-    return { ...result, globalConfig: Object.freeze({ ...result.globalConfig, reporters }) };
-  };
-  const load = Module._load;
-  Module._load = function (request) {
-    const loaded = load.apply(this, arguments);
-    if (request !== 'jest-config' || typeof loaded.readConfigs !== 'function') return loaded;
-    const readConfigs = (...args) => {
-      const result = loaded.readConfigs(...args);
-      return result instanceof Promise ? result.then(addReporter) : addReporter(result);
-    };
-    return Object.create(loaded, { readConfigs: { value: readConfigs, enumerable: true } });
-  };
+const JEST = String.raw`${EDIT_JEST_CONFIG}
+function addJestReporter(result) {
+  if (!result || !result.globalConfig) return result;
+  const reporters = [...(result.globalConfig.reporters || [['default', {}]]), [__filename, {}]];
+  return { ...result, globalConfig: Object.freeze({ ...result.globalConfig, reporters }) };
 }
 
 module.exports = function JestReporter() {
@@ -212,7 +201,7 @@ guarded(() => {
   if (/^(jest|vitest|ava)$/.test(program)) process.on('exit', guarded((code) => code && start(program) && reportExit(program, code)));
   const hook = { vitest: hookVitest, ava: hookAva }[program];
   if (hook) return setImmediate(() => hook(root).catch(() => {}));
-  if (program) hookJest();
+  if (program) editJestConfig(addJestReporter);
   hookNodeTest();
 })();
 `;
