@@ -1,4 +1,6 @@
 /** What `postinstall` and `setup:` write into the dependencies, through the CLI. */
+import { spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -76,6 +78,29 @@ describe.skipIf(!isFull)('in a sandbox (full)', { timeout: 120_000 }, () => {
     expect(JSON.stringify(run.tasks)).toEqual(detail);
     at.write({ schema: 'new\n' });
     expect(await skein(at, 'check')).toMatchObject({ verdict: 'rejected', violations: [{ detail }] });
+  });
+
+  it('holds a change that adds a failing postinstall, even if it may change dependencies', async () => {
+    const at = project({ checks: ['true'] }, { next: manifest('exit 3') });
+    const detail = expect.stringContaining('postinstall of package.json is new, and failed offline (exit code 3)');
+    const run = await skein(at, "run -m a --agent 'sh:cp next package.json' --allow dependency --max-attempts 1");
+    expect(run.landed).toBe(0);
+    expect(JSON.stringify(run.tasks)).toEqual(detail);
+    at.write({ 'package.json': manifest('exit 3') });
+    const held = await skein(at, 'check --allow dependency');
+    expect(held).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'unusable-check', detail }] });
+  });
+
+  it.for(['check', 'run -m a --agent sh:true'])('stops a running postinstall of skein %s at a halt', async (command) => {
+    const mark = randomUUID();
+    const at = project({ checks: ['true'] }, { 'package.json': manifest('sh wait'), wait: `sh -c 'sleep 200; : ${mark}'` });
+    const isRunning = () => spawnSync('sh', ['-c', 'cat /proc/[0-9]*/cmdline']).stdout.includes(mark);
+    at.write({ schema: 'new\n' });
+    const running = at.start(`exec skein ${command}`);
+    await expect.poll(isRunning, { timeout: 60_000, interval: 250 }).toBe(true);
+    await at.run('skein halt --reason test');
+    expect((await running.ended).code).toBe(3);
+    await expect.poll(isRunning, { timeout: 10_000 }).toBe(false);
   });
 
   it('continues with intact packages if postinstall fails on the base too, and says so', async () => {

@@ -1,6 +1,7 @@
-/** Finds the `postinstall` scripts that work on the base and fail with a change. */
+/** Finds the `postinstall` scripts that fail with a change, and did not on the base. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import type { Checks } from './checker.ts';
 import { runChecks } from './retry.ts';
 import type { Verdict } from './verdicts.ts';
@@ -13,18 +14,25 @@ export async function brokenPostinstall(
   payload: work.CheckPayload,
   { before, after }: Readonly<Record<'before' | 'after', Verdict | undefined>>,
   io: ActivityIo,
-): Promise<work.Violation[]> {
+): Promise<{ broken: work.Violation[]; added: work.ReviewReason[] }> {
   const failures = after?.postinstall?.filter(({ problem }) => problem !== null) ?? [];
-  if (failures.length === 0 || payload.sandbox !== 'full') return [];
+  if (failures.length === 0 || payload.sandbox !== 'full') return { broken: [], added: [] };
 
-  // A baseline that is taken on demand may consist of the change's own verdicts.
-  const base = payload.baseOnDemand && { ...payload, tree: payload.baseOnDemand.tree, installOnline: false };
+  // A baseline that is taken on demand may consist of the change's own verdicts, and one of 0.5.0 names no scripts.
+  let tree = payload.baseOnDemand?.tree;
+  if (before?.postinstall === undefined && payload.single !== undefined)
+    tree ??= (await readCommit(io, payload.single.parent, { cwd: payload.repository, asUser: true })).tree;
+  const base = tree === undefined ? undefined : { ...payload, tree, installOnline: false };
   const request = { checks: [NO_OP], serial: false, unstable: [], blames: () => false };
   const onBase = base === undefined ? before : (await runChecks(checks, base, request, io)).results[0]?.verdict;
-  return failures
-    .filter(({ manifest }) => onBase?.postinstall?.find((result) => result.manifest === manifest)?.problem === null)
-    .map(({ manifest, problem }) => ({
-      rule: 'check-could-not-run',
-      detail: `postinstall of ${manifest} works without the change, but now ${problem}`,
-    }));
+  const problems = new Map(onBase?.postinstall?.map(({ manifest, problem }) => [manifest, problem]));
+  const describe = (onBaseIs: null | undefined, history: string): string[] =>
+    failures.flatMap(({ manifest, problem }) =>
+      problems.get(manifest) === onBaseIs ? `postinstall of ${manifest} ${history} ${problem}` : [],
+    );
+  return {
+    broken: describe(null, 'works without the change, but now').map((detail) => ({ rule: 'check-could-not-run', detail })),
+    // A new script may only lack the network, so a person decides.
+    added: describe(undefined, 'is new, and').map((detail) => ({ kind: 'unusable-check', detail })),
+  };
 }

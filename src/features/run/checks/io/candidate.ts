@@ -130,7 +130,8 @@ async function judgeRuns(
   const taskSpecs = taskCheckSpecs(payload);
   const judge = new Judge(payload, baseline, runs.measured.checks.filter(isShared), rules.judge);
   // This comes before any verdict is cached, so that a transient failure is not remembered.
-  const broken = await brokenPostinstall(checks, payload, { before: baseline[0], after: runs.measured.results[0]?.verdict }, io);
+  const sides = { before: baseline[0], after: runs.measured.results[0]?.verdict };
+  const { broken, added } = await brokenPostinstall(checks, payload, sides, io);
   if (broken.length > 0)
     return {
       verdicts: [],
@@ -177,7 +178,7 @@ async function judgeRuns(
   }
 
   const withFindings = (examined: Examined | undefined): work.CheckResult => {
-    const review = limitReviewReasons([...outcome.review, ...(examined?.review ?? [])]);
+    const review = limitReviewReasons([...added, ...outcome.review, ...(examined?.review ?? [])]);
     return {
       ...passed,
       verdicts: summaries.map((summary) => withNote(summary, examined?.checkNotes)),
@@ -305,7 +306,7 @@ function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: read
         spec.directory,
         earlier,
         failing,
-        postinstall?.filter(({ problem }) => problem === null),
+        postinstall?.map(({ manifest, problem }) => [manifest, problem === null]),
         sarif?.results.map(resultKey),
         sarif?.suppressed.map(resultKey),
       ]),
