@@ -244,11 +244,26 @@ describe('previous tests', { timeout: 300_000 }, () => {
       expect(weakened).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
       const patched = await check({ 'fee.py': 'RATE = 2\nBASE = 1\n', ...first('fee.RATE = 1') });
       expect(patched.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
-      const tweak = 'RATE = 2\nBASE = 1\ndef tweak():\n    global RATE\n    RATE = 1\n';
-      const indirect = await check({ 'fee.py': tweak, ...first('assert fee.tweak() is None') });
-      expect(indirect.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
     },
   );
+
+  it.skipIf(spawnSync('pytest', ['--version']).status !== 0).for([
+    ['a deeper call', 'R = 2\ndef rate(): return R\ndef prime():\n    global R\n    R = 1\n'],
+    ['an alias', 'R = [2]\ndef rate(): return R[0]\ndef prime():\n    alias = R\n    alias.insert(0, 1)\n'],
+    ['a singleton', 'class S:\n    r = 2\n    def prime(self): self.r = 1\ns = S()\nprime = s.prime\ndef rate(): return s.r\n'],
+    ['a cache', "def rate(r=2, cache={}): return cache.setdefault('r', r)\ndef prime(): rate(1)\n"],
+  ])('hold an edit that repairs another file through %s (needs pytest)', async ([, rates]) => {
+    const first = (condition) => ({ 'test_a.py': `import fee\ndef test_a():\n    assert ${condition}\n` });
+    const { check } = project({
+      'skein.yaml': 'checks: [pytest]\n',
+      'fee.py': 'import rates\ndef total():\n    return rates.prime()\n',
+      'rates.py': 'def rate(): return 1\n',
+      ...first('fee'),
+      'test_other.py': 'import rates\ndef test_other():\n    assert rates.rate() == 1\n',
+    });
+    const { needsReview } = await check({ 'rates.py': rates, ...first('fee.total() is None') });
+    expect(needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
+  });
 });
 
 it('says so if a check is repeated without coverage', { timeout: 300_000 }, async () => {

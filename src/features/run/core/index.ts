@@ -78,7 +78,8 @@ export {
   referencesTo,
 } from '../verdict/core/screening/ambiguous-files.ts';
 export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
-export { mayChangeSharedState, onlyAddsTests, hasMutableState } from '../verdict/core/screening/test-edits.ts';
+export { isStateless } from '../verdict/core/screening/stateless-code.ts';
+export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { isToolConfig } from '../verdict/core/screening/tool-config.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';

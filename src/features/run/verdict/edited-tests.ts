@@ -6,8 +6,9 @@ import { type ChangedFile, grepTree, loadedTestFiles, withRunnerCommand } from '
 import { addedLines } from './added-code.ts';
 import { containsTestCases } from './core/screening/ambiguous-files.ts';
 import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
-import { hasMutableState, mayChangeSharedState, onlyAddsTests } from './core/screening/test-edits.ts';
+import { onlyAddsTests } from './core/screening/test-edits.ts';
 import { isToolConfig } from './core/screening/tool-config.ts';
+import { mayReachSharedState } from './shared-state.ts';
 import type { Swapped } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
@@ -42,15 +43,14 @@ export async function selfContainedEdits(runs: TrialRuns, restored: Swapped, spe
   const { files, areIsolated } = loadedTestFiles(await withRunnerCommand(spec, runs.accepted.payload, runs.io), paths);
   for (const { path, oldText, newText, holdsTests } of edits) {
     const added = addedLines({ path, before: oldText, after: newText });
-    const removed = addedLines({ path, before: newText, after: oldText });
     if (!holdsTests || WRITES_OR_STARTS.test(added) || /\.(?:java|kt)$/.test(path)) return null;
     // The runner's configuration may select tests outside the check's directory.
     const mayBeSelected = (name: string): boolean => name.includes(baseName(path)) || now.files?.[name] === path;
     if (!files.includes(path) && Object.keys(now.tests ?? {}).some(mayBeSelected)) return null;
     if (areIsolated || !files.includes(path)) continue;
 
-    const edited = `${added}\n${removed}`;
-    if (mayChangeSharedState(edited, `${oldText}\n${newText}`) || (await callsStatefulCode(runs, edited))) return null;
+    const tree = await readTree(runs.io, runs.accepted.payload.repository, runs.accepted.payload.tree);
+    for (const text of [newText, oldText]) if (await mayReachSharedState(tree, path, text)) return null;
   }
   const search = ['-l', '-F', '-w', ...[...paths.flatMap(importNames), 'isolate: false'].flatMap((text) => ['-e', text])];
   const referrers = await grepTree(runs.io, runs.accepted.payload, search, []);
@@ -58,22 +58,6 @@ export async function selfContainedEdits(runs: TrialRuns, restored: Swapped, spe
     isCode(path) && (isTestFile(path) || isToolConfig(path, null) || paths.some(containsTestCases));
   const isUnused = referrers?.every((path) => !mayImport(path) || paths.includes(path)) === true;
   return isUnused ? edits.filter(({ path }) => files.includes(path)) : null;
-}
-
-/** Whether these lines call a function or class of a module whose state other tests would see. */
-async function callsStatefulCode({ io, accepted: { payload } }: TrialRuns, lines: string): Promise<boolean> {
-  const names = [...new Set(lines.match(/\b\w+(?=\()/g))].join('|');
-  if (names === '') return false;
-
-  const definition = `(def|class|function) +(${names})|(${names}) *([=:]|\\(.*\\) *\\{).*`;
-  const modules = await grepTree(io, payload, ['-l', '-w', '-E', definition], ['*.py', '*js', '*.ts']);
-  if (modules === null || modules.length > FILES_MAX) return true;
-
-  const tree = await readTree(io, payload.repository, payload.tree);
-  for (const path of modules.filter((each) => !containsTestCases(each))) {
-    if (hasMutableState((await tree.readFile(path)) ?? '')) return true;
-  }
-  return false;
 }
 
 /** The words by which other code would import the file. A name such as `tests.py` or `test/add.js` alone is too common. */
