@@ -243,10 +243,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([list.code, JSON.parse(list.out).erasures.length, list.err]).toEqual([4, 1, expect.stringContaining('PostgreSQL')]);
     rmSync(postgres.data, { recursive: true });
     renameSync(`${postgres.data}.saved`, postgres.data);
-    const answer = say(running, 'ann').catch(() => 'refused');
+    const answer = say(running, 'ann').catch(({ code }) => code);
     await (kind === 'a snapshot' ? postgres.run() : place.promote());
     expect(await reopens.promise).toContain('was restored');
-    expect(await answer).toBe('refused');
+    expect(await answer).toBe('unavailable');
     expect(await say(running, 'ann')).toBe('');
   });
 

@@ -223,10 +223,13 @@ class ReloadableFleet {
     if (this.#handover !== null) return this.#awaitHandover().then(() => this.#use(use, mayRepeat));
     const instance = this.#instance;
     const outcome = use(instance.fleet);
-    if (mayRepeat === undefined) return outcome;
+    if (mayRepeat === undefined && instance.reopening === undefined) return outcome;
     return outcome.catch((error: unknown) => {
-      if (error instanceof ClosedError && this.#hasReplaced(instance) && mayRepeat(error)) return this.#use(use, mayRepeat);
-      throw error;
+      if (!this.#hasReplaced(instance)) throw error;
+      if (error instanceof ClosedError && mayRepeat?.(error) === true) return this.#use(use, mayRepeat);
+      if (this.#reopening === null || !(error instanceof ClosedError || error instanceof StoreError)) throw error;
+      const detail = `the call was interrupted, and may have taken effect: ${this.#reopening.reason}`;
+      throw new SkeinError('unavailable', detail, { retryable: true, cause: error });
     });
   }
 

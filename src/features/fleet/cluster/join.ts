@@ -51,7 +51,10 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     const previousRecord = readRecord(home, options.fleet);
     const name = options.node ?? previousRecord?.node ?? newName();
     const session = randomUUID();
-    const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
+    const warn = (detail: string): void =>
+      node === null
+        ? onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail })
+        : node.report('warn', detail);
     const database = closeLater(await openDatabase(store, security, { onConnectionLimit: warn }));
     closeLater(await serveNodeSocket(home, options.fleet, () => node));
     await checkDatabase(database, warn);

@@ -92,8 +92,10 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)(
           await world.order('readStates', users);
           await world.order('readExports', users);
           expect(checkSafety(world.history.read()).length, 'violations').toBe(0);
-          // A node's own directory has witnessed the entries that were lost.
-          const auditor = { ...world.nodes[0], home: join(world.directory, 'auditor') };
+          const [auditor] = world.nodes;
+          const { notes } = JSON.parse(await world.skein(auditor, 'status', '--dismiss-loss', '--json'));
+          const losses = notes.filter((note) => note.startsWith('dismissed'));
+          expect(losses.length).toBeGreaterThanOrEqual(plans.filter(({ standby }) => standby === 'lagging').length);
           const { sound, ledgers } = JSON.parse(await world.skein(auditor, 'verify', '--json'));
           expect(sound).toBe(true);
           expect(ledgers).toHaveLength(PARTITIONS);

@@ -150,7 +150,10 @@ export class RestoreGuard implements NodePlugin {
       // A node whose copy is ahead of the database has marked it as restored before its announcement.
       if ((await this.#findRestore()) === null) return null;
       await markErasuresApplied(database, fleet.name);
-      this.#node.report('warn', "the database was restored, so the erasures in the nodes' state directories are repeated");
+      this.#node.report(
+        'warn',
+        "the database was restored or has failed over, so the erasures in the nodes' state directories are repeated",
+      );
       return this.#collectCopies();
     }
     const problem = restored === null ? `PostgreSQL at ${database.name} ${HAS_RESTARTED}` : describeRestore(restored);
