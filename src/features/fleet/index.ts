@@ -4,7 +4,7 @@ export { isFleet } from './brand.ts';
 export { connectFleet } from './client/connect-fleet.ts';
 export { createFleetClient, type FleetClient, createMeshClient } from './client/connect.ts';
 export type { FleetServices } from './types.ts';
-export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './cluster/checks.ts';
+export { checkCluster, type CheckClusterOptions, type ClusterCheck, describeErasureWait } from './cluster/checks.ts';
 export { checkCommit } from './cluster/commit-check.ts';
 export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
 export { connectToNodes } from './cluster/fleet-connection.ts';
