@@ -40,6 +40,19 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
     return values.flat().some((value) => value.includes(text));
   }
 
+  it('reconnect after the idle timeout without failing a command', async () => {
+    const [idle, admin] = [new RedisServer(server.url), new RedisServer(server.url)];
+    onTestFinished(async () => {
+      await admin.send(['CONFIG', 'SET', 'timeout', '0']);
+      for (const client of [idle, admin]) client.close();
+    });
+    const id = await idle.send(['CLIENT', 'ID']);
+    await admin.send(['CONFIG', 'SET', 'timeout', '1']);
+    await expect.poll(() => admin.send(['CLIENT', 'LIST', 'ID', String(id)]), { timeout: 30_000 }).toHaveLength(0);
+    await admin.send(['PING']);
+    expect(await idle.send(['CLIENT', 'ID'])).toBeGreaterThan(id);
+  });
+
   it('exchange memories, revisions and erasures, and another agent gets only the universal ones', async () => {
     const [a, b, c, other] = replicas(4);
     const [secret, note] = await within(a, async (memory) => {

@@ -1,4 +1,4 @@
-/** A connection to Redis or Valkey that is opened by the first command, and reopened after a failure. */
+/** A connection to Redis or Valkey that is opened by the first command, and reopened after it failed or the server closed it. */
 import { errorMessage } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
@@ -24,13 +24,17 @@ export class RedisServer {
 
   /** Sends a command. Strings in the reply are returned as buffers. @throws StoreError */
   async send(command: readonly (string | Buffer)[]): Promise<unknown> {
-    const connecting = (this.#connection ??= this.#connect());
+    // A server closes idle connections. The next command must open a new one instead of failing.
+    const forget = (): void => {
+      if (this.#connection === connecting) this.close();
+    };
+    const connecting = (this.#connection ??= this.#connect(forget));
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => late.reject(new Error(`no answer within ${COMMAND_MS / 1000} s`)), COMMAND_MS);
     try {
       return await Promise.race([connecting.then((connection) => connection.send(command)), late.promise]);
     } catch (cause) {
-      if (this.#connection === connecting) this.close();
+      forget();
       if (cause instanceof StoreError) throw cause;
       const why = errorMessage(cause) || String((cause as NodeJS.ErrnoException).code);
       if (REFUSED.test(why)) throw new StoreError('failed', `${this.name} refused the request: ${why}`, { cause });
@@ -45,14 +49,14 @@ export class RedisServer {
     this.#connection = null;
   }
 
-  async #connect(): Promise<Connection> {
+  async #connect(onLost: () => void): Promise<Connection> {
     const { createClient, RESP_TYPES } = await import('@redis/client').catch((cause: unknown) => {
       throw new StoreError('failed', 'syncing through Redis requires an optional package: run npm install @redis/client', {
         cause,
       });
     });
     const client = createClient({ url: this.#url, RESP: 2, socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false } });
-    client.on('error', () => {}); // the next command reports it
+    client.on('error', onLost); // a pending command reports the cause
     await client.connect();
     client.unref(); // a pending command's timer keeps the process alive instead
     return {
