@@ -126,8 +126,10 @@ async function startRun(
   const { tasks = [] } = input as { readonly tasks?: readonly string[] };
   const { progressToken } = _meta ?? {};
   let progress = 0;
+  let isAnswered = false;
   const onLine = (message: string): void => {
-    if (progressToken === undefined) return;
+    // MCP allows progress only while a request is open, and a run can outlive its request.
+    if (progressToken === undefined || isAnswered || signal.aborted) return;
     void notify({ method: 'notifications/progress', params: { progressToken, progress: (progress += 1), message } }).catch(
       () => {},
     );
@@ -141,6 +143,7 @@ async function startRun(
   if (document !== null) return textToToolResult(document);
   // The run outlives this tool call, so the call's cancellation must no longer stop it.
   signal.removeEventListener('abort', call.stop);
+  isAnswered = true;
   const run = call.run.then((number) =>
     JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }),
   );

@@ -107,4 +107,18 @@ describe('skein mcp', () => {
       held: [{ reasons: [{ kind: 'repository-config' }], diff: expect.stringContaining('+* @me') }],
     });
   });
+
+  it('sends no progress after it has answered for a run that continues', { timeout: 120_000 }, async () => {
+    const client = await connect('--run', '--agent', 'sleep 2; echo new > late.txt', '--max-minutes', '1');
+    const errors = [];
+    const request = { name: 'run', arguments: { tasks: ['Add late.txt'], wait_s: 1 } };
+    const { content } = await client.callTool(request, { timeout: 60_000, onprogress: () => {} });
+    // The client reports progress for a finished request as an error.
+    Object.assign(client, { onerror: (error) => errors.push(error) });
+    const { run, state } = JSON.parse(content[0].text);
+    expect(state).toBe('running');
+    const status = async () => JSON.stringify(await call(client, 'status', { of: run }));
+    await expect.poll(status, { timeout: 90_000, interval: 500 }).toContain('"state":"landed"');
+    expect(errors).toEqual([]);
+  });
 });
