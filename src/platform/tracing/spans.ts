@@ -9,7 +9,8 @@ import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-
 
 /** The global under which every 1.x copy of the API registers its provider. Reading it needs no import. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1');
-const KINDS = { internal: 0, producer: 3, consumer: 4 } as const;
+/** `agent` is a handler's span. It consumes a message, but the GenAI conventions make an in-process `invoke_agent` internal. */
+const KINDS = { internal: 0, agent: 0, producer: 3, consumer: 4 } as const;
 const STATUS_CHARS_MAX = 1_000;
 
 export type Attributes = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -69,7 +70,8 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
           });
     // The lowest bit of `traceFlags` means "sampled". If it is 0, the sampler dropped this trace when the message was sent. Reuse
     // the parent's non-recording span then: asking the sampler again for every handler would only cost time.
-    if (kind === 'consumer' && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
+    const handlesMessage = kind === 'consumer' || kind === 'agent';
+    if (handlesMessage && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
     const outer = remote === null ? api.ROOT_CONTEXT : api.trace.setSpan(api.ROOT_CONTEXT, remote);
     const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
     return new ApiSpan(api, tracer.startSpan(name, options, outer));

@@ -51,7 +51,9 @@ export class RunTrace {
     const { message, trace, attempt, run, edition } = payload;
     const parent = trace === undefined ? message : unpackTrace(trace);
     const isSystem = isSystemAgent(agent);
-    const span = startSpan(isSystem ? `process ${message.type}` : `invoke_agent ${agent}`, 'consumer', parent);
+    const span = isSystem
+      ? startSpan(`process ${message.type}`, 'consumer', parent)
+      : startSpan(`invoke_agent ${agent}`, 'agent', parent);
     if (span === null) return null;
     if (span.isRecording) {
       span.set({

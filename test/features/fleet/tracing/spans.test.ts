@@ -1,5 +1,5 @@
 // A program that registers its own tracer provider.
-import { context, trace } from '@opentelemetry/api';
+import { context, SpanKind, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -36,6 +36,7 @@ function register(hooks = {}) {
     const error = status.code === 2 ? status.message : null;
     spans.push({
       trace: traceId,
+      kind: span.kind,
       id,
       state: traceState?.serialize(),
       parent: parentSpanContext?.spanId,
@@ -98,6 +99,7 @@ it('one trace follows a message through steps, a call, a retry and an emitted me
     `${work} > step draft > chat`,
   ]);
   const [first, second] = spans.filter(({ name }) => name === 'invoke_agent work');
+  expect(first.kind).toBe(SpanKind.INTERNAL);
   expect(first.attributes).toMatchObject({
     'gen_ai.operation.name': 'invoke_agent',
     'gen_ai.agent.id': 'agent:desk/work',
