@@ -199,6 +199,7 @@ describe.skipIf(!hasCluster || !hasOpenssl)('with PostgreSQL and NATS, under mut
       );
       vault.kill('SIGKILL');
       await ended;
+      vi.stubEnv('VAULT_MAX_RETRIES', '0');
       await expect(masterKey('vault:transit/skein').wrap(new Uint8Array(32))).rejects.toThrow(/Vault at .* cannot be reached/);
     });
   });

@@ -1,8 +1,13 @@
 /** The master key, which wraps a fleet's data keys: 32 bytes in a variable or a file, or a key of Vault's transit engine. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { fullJitter } from '../../../core/structures/retry.ts';
 import { isKeySource, keyMissing, localMasterKey } from './master-key.ts';
 
 const VAULT_MS = 10_000;
+const RETRY = { count: 4, baseMs: 1000, capMs: 4000 } as const;
+/** A standby that lags, a rate limit, and a server that is sealed, overloaded or without a leader. */
+const TRANSIENT_STATUSES = new Set([412, 429, 500, 502, 503, 504]);
 
 export interface MasterKey {
   /** Where the key is, such as `file:/etc/skein/key`. It contains no secret. */
@@ -59,20 +64,35 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
     throw keyMissing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
   // Validate it here, because `fetch` would quote the token in its error for an invalid header.
   if (!/^[!-~]*$/.test(token)) throw keyMissing(source, 'VAULT_TOKEN is not a valid token');
-  try {
-    const response = await fetch(url, {
-      method: 'POST',
-      // Without a token, a Vault proxy may add its own.
-      headers: {
-        ...(token === '' ? {} : { 'x-vault-token': token }),
-        ...(namespace === '' ? {} : { 'x-vault-namespace': namespace }),
-      },
-      body: JSON.stringify(body),
-      redirect: 'error', // never forward the token to another address
-      signal: AbortSignal.timeout(VAULT_MS),
-    });
-    return { ...((await response.json().catch(() => null)) as object | null), status: response.status };
-  } catch (error) {
-    throw keyMissing(source, `Vault at ${url.origin} cannot be reached (${errorMessage((error as Error).cause ?? error)})`);
+  // Without a token, a Vault proxy may add its own.
+  const headers = {
+    ...(token === '' ? {} : { 'x-vault-token': token }),
+    ...(namespace === '' ? {} : { 'x-vault-namespace': namespace }),
+  };
+  const { VAULT_MAX_RETRIES: retries = '', VAULT_DISABLE_REDIRECTS: noRedirects = '' } = process.env;
+  if (!/^\d*$/.test(retries)) throw keyMissing(source, 'VAULT_MAX_RETRIES is not a whole number');
+
+  for (let failures = 0; ; failures++) {
+    const isLast = failures >= Number(retries || RETRY.count);
+    try {
+      const answer = await post(source, url, { headers, body: JSON.stringify(body) }, /^(0|f|false|)$/i.test(noRedirects));
+      if (isLast || !TRANSIENT_STATUSES.has(answer.status)) return answer;
+    } catch (error) {
+      if (isLast) throw error;
+    }
+    await sleep(fullJitter(failures, RETRY.baseMs, RETRY.capMs, (1 + Math.random()) / 2));
   }
+}
+
+/** A standby may redirect to the active node. As in Vault's own client, the token follows one redirect, and never leaves TLS. */
+async function post(source: string, url: URL, init: RequestInit, mayRedirect: boolean): Promise<VaultAnswer> {
+  const signal = AbortSignal.timeout(VAULT_MS);
+  const response = await fetch(url, { ...init, method: 'POST', redirect: 'manual', signal }).catch((error: unknown) => {
+    throw keyMissing(source, `Vault at ${url.origin} cannot be reached (${errorMessage((error as Error).cause ?? error)})`);
+  });
+  const answer = { ...((await response.json().catch(() => null)) as object | null), status: response.status };
+  const target = answer.status === 307 ? URL.parse(response.headers.get('location') ?? '', url.href) : null;
+  if (target === null) return answer;
+  if (mayRedirect && ['https:', url.protocol].includes(target.protocol)) return post(source, target, init, false);
+  return { ...answer, errors: [`the redirect to ${target.origin} is not followed: set VAULT_ADDR to the active node`] };
 }
