@@ -69,10 +69,7 @@ export function withObjectStorage<T>(use: (storage: ArchiveStorage) => Promise<T
       create: async (url, stateBytes) => streamTo(connection, url, partBytes(stateBytes())),
       open: (url) =>
         request(url, 'read', async (object) => {
-          const head = await client.send(new sdk.HeadObjectCommand(object)).catch((error: unknown) => {
-            if ((error as Error).name === 'NotFound') return null;
-            throw error;
-          });
+          const head = await headObject(connection, object);
           if (head === null) return null;
           const size = head.ContentLength ?? 0;
           return { size, read: (start: number, length: number) => readRange(url, size, start, length), close: async () => {} };
@@ -105,9 +102,38 @@ function streamTo(connection: Connection, url: string, partSize: number): Archiv
 
 function upload({ sdk, client }: Connection, url: string, Body: string | Readable, partSize: number): Promise<unknown> {
   const queueSize = Math.ceil(UPLOAD_MEMORY_BYTES / partSize);
-  return request(url, 'written', (object) =>
-    new sdk.Upload({ client, partSize, queueSize, params: { ...object, Body, IfNoneMatch: '*' } }).done(),
-  );
+  return request(url, 'written', (object) => new sdk.Upload({ client, partSize, queueSize, params: { ...object, Body } }).done());
+}
+
+function headObject({ sdk, client }: Connection, { Bucket, Key }: S3.HeadObjectRequest): Promise<S3.HeadObjectOutput | null> {
+  return client.send(new sdk.HeadObjectCommand({ Bucket, Key })).catch((error: unknown) => {
+    if (httpStatus(error) === 404) return null;
+    throw error;
+  });
+}
+
+/**
+ * Looks an object up just before the request that creates it, because some servers ignore `If-None-Match`. Others, such as
+ * Backblaze B2, answer it with 501, and get that one request again without it: a streamed upload cannot start over.
+ */
+function preventOverwrites(connection: Connection): void {
+  connection.client.middlewareStack.add((next, { commandName }) => async (args) => {
+    if (commandName !== 'PutObjectCommand' && commandName !== 'CompleteMultipartUploadCommand') return next(args);
+    const input = args.input as S3.PutObjectCommandInput;
+    // Credentials that may only write cannot look, and rely on the header alone.
+    const [lookup] = await Promise.allSettled([headObject(connection, input)]);
+    if (lookup.status === 'fulfilled' && lookup.value !== null) throw Object.assign(new Error(), { name: 'PreconditionFailed' });
+
+    return next({ ...args, input: { ...input, IfNoneMatch: '*' } }).catch((error: unknown) => {
+      if (httpStatus(error) !== 501) throw error;
+      if (lookup.status === 'fulfilled') return next(args);
+      throw new Error('the server has no conditional writes, and the check for an existing object failed: it needs read access');
+    });
+  });
+}
+
+function httpStatus(error: unknown): number | undefined {
+  return (error as Partial<S3.S3ServiceException>).$metadata?.httpStatusCode;
 }
 
 function parseObjectUrl(url: string): { readonly Bucket: string; readonly Key: string } {
@@ -153,8 +179,10 @@ async function withClient<T>(use: (connection: Connection) => Promise<T>): Promi
   };
   // The header `Expect` would force a tunnel for plain HTTP.
   const client = new base.S3Client({ ...customEndpoint, requestHandler, ...(httpAgent && { expectContinueHeader: false }) });
+  const connection = { sdk: { ...base, Upload }, client };
+  preventOverwrites(connection);
   try {
-    return await use({ sdk: { ...base, Upload }, client });
+    return await use(connection);
   } finally {
     client.destroy();
   }

@@ -1,7 +1,9 @@
 /** Backups and checkpoints in SeaweedFS on loopback. */
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer, request as forward } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -46,7 +48,9 @@ async function startStorage() {
     .toBeTruthy();
 }
 
-it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and checkpoints in a real SeaweedFS', async () => {
+const noSeaweed = spawnSync('weed', ['version']).error !== undefined;
+
+it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS', async () => {
   await startStorage();
   const [place, temporary] = [embeddedPlace(), tmpdir()];
   const work = async (who) => {
@@ -100,4 +104,39 @@ it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and check
   expect(large.equals(await getObject('s3://audit/parts', buffer))).toBe(true);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
   expect((await cli(place, 'backup', 's3://audit/other')).what).toContain('cannot be written');
+});
+
+it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS behind a gateway with fewer features', async () => {
+  await startStorage();
+  const origin = process.env.AWS_ENDPOINT_URL;
+  const gateway = { condition: 'refused', mayRead: true };
+  const server = createServer(async (request, response) => {
+    const { method, headers, url } = request;
+    const body = await buffer(request);
+    if (method === 'HEAD' && !gateway.mayRead) return response.writeHead(403).end();
+    if ('if-none-match' in headers && gateway.condition === 'ignored') return response.end();
+    if ('if-none-match' in headers && gateway.condition === 'refused')
+      return response.writeHead(501).end('<Error><Code>NotImplemented</Code></Error>');
+    forward(origin + url, { method, headers }, (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers))).end(
+      body,
+    );
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${server.address().port}`);
+
+  for (const size of [10, 17 * 2 ** 20]) {
+    const [url, bytes] = [`s3://audit/${size}`, randomBytes(size)];
+    await putObject(url, Readable.from([bytes]));
+    await expect(putObject(url, Readable.from([Buffer.alloc(size)]))).rejects.toThrow('already exists');
+    expect(bytes.equals(await getObject(url, buffer))).toBe(true);
+  }
+  gateway.condition = 'ignored';
+  await expect(putObject('s3://audit/10', 'other')).rejects.toThrow('already exists');
+
+  Object.assign(gateway, { condition: 'refused', mayRead: false });
+  await expect(putObject('s3://audit/new', 'text')).rejects.toThrow('needs read access');
+  gateway.condition = 'honoured';
+  await putObject('s3://audit/new', 'text');
+  await expect(putObject('s3://audit/new', 'other')).rejects.toThrow('already exists');
 });

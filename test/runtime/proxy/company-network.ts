@@ -17,7 +17,8 @@ const served = new Set<string>();
 function serve(request, response): void {
   const { pathname } = new URL(request.url, 'http://any');
   served.add(request.headers.host + pathname);
-  request.resume().on('end', () => response.writeHead(pathname.startsWith('/api/') ? 401 : 200).end());
+  const status = request.method === 'HEAD' ? 404 : 200; // the bucket is empty
+  request.resume().on('end', () => response.writeHead(pathname.startsWith('/api/') ? 401 : status).end());
 }
 
 function admit({ method, url, headers }): boolean {
