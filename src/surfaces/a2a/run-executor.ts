@@ -123,6 +123,8 @@ export class RunExecutor implements AgentExecutor {
     const taskText = messageText(userMessage);
     if (taskText === '')
       return publisher.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
+    if (userMessage.parts.some(({ content }) => content?.$case === 'url' || content?.$case === 'raw'))
+      return publisher.status(TaskState.TASK_STATE_REJECTED, 'file parts are not supported: send their content as text');
     if (this.#tasks.size >= WAITING_MAX)
       return publisher.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
     await this.#enqueue(taskId, publisher, () => this.#start(taskId, taskText, publisher));
@@ -368,9 +370,12 @@ function outcomeText({ run, tasks, exit }: RunSummary): string {
   ].join('\n');
 }
 
+/** The text parts, followed by the data parts as JSON. Empty if there is no text. */
 function messageText({ parts }: Message): string {
   const words = parts.flatMap(({ content }) => (content?.$case === 'text' ? content.value : []));
-  return words.join('\n').trim();
+  const data = parts.flatMap(({ content }) => (content?.$case === 'data' ? JSON.stringify(content.value) : []));
+  const task = words.join('\n').trim();
+  return task === '' ? '' : [task, ...data].join('\n\n');
 }
 
 function text(value: string, mediaType = 'text/plain', filename = ''): Part {

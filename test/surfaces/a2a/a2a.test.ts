@@ -202,4 +202,22 @@ describe('skein a2a', () => {
       await once(other, 'close');
     }
   });
+
+  it.each([
+    { $case: 'url', value: 'https://files.invalid/spec.pdf' },
+    { $case: 'raw', value: Buffer.from('spec') },
+  ])('rejects a task with a file part instead of working without it (%#)', async (content) => {
+    const request = message('Follow the attachment');
+    request.message.parts.push({ content, filename: 'spec.pdf', mediaType: 'application/pdf' });
+    const { status } = await client.sendMessage(request);
+    expect(status.state).toBe(TaskState.TASK_STATE_REJECTED);
+    expect(said(status.message)).toContain('file parts are not supported');
+  });
+
+  it('gives a data part to the agent', { timeout: 120_000 }, async () => {
+    const request = message('Follow the data');
+    request.message.parts.push({ content: { $case: 'data', value: { add: 'owner' } }, filename: '', mediaType: '' });
+    const { status } = await client.sendMessage(request);
+    expect(said(status.message)).toContain('CODEOWNERS');
+  });
 });

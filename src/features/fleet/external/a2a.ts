@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
-import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
+import { checkOptions, getField, is, isPlainObject, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { warnOnce } from '../../flow/execution/replay-check.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
@@ -17,6 +17,7 @@ import {
   attemptMetadata,
   declaredOutputs,
   expectedResultSchema,
+  expectsAnswer,
 } from './answer.ts';
 import {
   ENDPOINT_RULES,
@@ -42,10 +43,12 @@ export interface A2aOptions<T = unknown> extends EndpointOptions {
 
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/client');
 
-/** What an agent answered: its last data part, and its text. */
+/** What an agent answered: its last data part, its text and its files. */
 interface Content {
   readonly data?: unknown;
   readonly text: string;
+  /** Each has `filename`, `mediaType`, and one of `url`, `raw` (base64) and `text`. */
+  readonly files?: readonly Readonly<Record<string, string>>[];
 }
 
 /** The stored result of sending: a direct answer, or the task to follow. */
@@ -81,7 +84,7 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
     // or the server has forgotten it.
     // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous one
     for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
-    return applyAnswer(label, interpretAnswer(content, ctx), ctx);
+    return applyAnswer(label, interpretAnswer(label, content, ctx), ctx);
   });
 }
 
@@ -243,25 +246,45 @@ function connect(
 function extractContent(parts: readonly Part[]): Content {
   const text = parts.flatMap(({ content }) => (content?.$case === 'text' ? [content.value] : [])).join('');
   const data = parts.flatMap(({ content }): unknown[] => (content?.$case === 'data' ? [content.value] : [])).at(-1);
-  return data === undefined ? { text } : { data, text };
+  const files = parts.flatMap(({ content, filename, mediaType }) => {
+    if (content?.$case === 'raw') return { filename, mediaType, raw: Buffer.from(content.value).toString('base64') };
+    const isFile = content?.$case === 'url' || (content?.$case === 'text' && filename !== '');
+    return isFile ? { filename, mediaType, [content.$case]: content.value } : [];
+  });
+  return data === undefined ? { text, files } : { data, text, files };
 }
 
-/**
- * Picks the answer from a reply. Text is interpreted as JSON, as a string or as `{ text }`, whichever the contract accepts first.
- */
-function interpretAnswer({ data, text }: Content, ctx: AgentContext): unknown {
-  if (data !== undefined || text === '') return data;
-  const candidates: unknown[] = [text, { text }];
-  try {
-    candidates.unshift(parseExactJson(text));
-  } catch {
-    // it is plain text, or has a number that only text keeps exact
-  }
+/** Picks the first form of the reply that the contract accepts. The files go into its field `files`, if it declares one. */
+function interpretAnswer(label: string, { data, text, files = [] }: Content, ctx: AgentContext): unknown {
   const outputs = declaredOutputs(ctx);
   const expected = expectedResultSchema(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
-  const accepted = candidates.find((candidate) => expected?.check(candidate));
-  if (accepted === undefined && expected !== null) refuseInexact(text);
+  const candidates = data !== undefined || text === '' ? [data] : textForms(text);
+  const accepted = candidates.find((candidate) => candidate !== undefined && expected?.check(candidate));
+  const isEmpty = data === undefined && text === '';
+
+  const needsFiles = files.length > 0 || (accepted === undefined && !isEmpty);
+  if (needsFiles && getField(getField(expected?.schema, 'properties'), 'files') !== undefined) {
+    const objects = (isEmpty ? [{}, { text }] : candidates).filter(isPlainObject);
+    const complete = objects.map((object) => ({ files, ...object })).find((object) => expected?.check(object));
+    if (complete?.files === files) return complete;
+  }
+
+  const losesFiles = files.some((file) => data !== undefined || !('text' in file));
+  if (losesFiles && expectsAnswer(ctx)) {
+    const problem = `${label} sent files that the contract of its answer does not take: declare "files", a list of { filename, mediaType, url?, raw?, text? }`;
+    if (isEmpty) throw new NonRetryableError(problem);
+    warnOnce(ctx.runtime, problem);
+  }
+  if (data === undefined && accepted === undefined && expected !== null) refuseInexact(text);
   return accepted ?? candidates[0];
+}
+
+function textForms(text: string): unknown[] {
+  try {
+    return [parseExactJson(text), text, { text }];
+  } catch {
+    return [text, { text }]; // it is plain text, or has a number that only text keeps exact
+  }
 }
 
 function refuseInexact(json: string): void {

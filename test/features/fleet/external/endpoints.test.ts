@@ -6,6 +6,8 @@ import { AgentEvent, DefaultRequestHandler, InMemoryTaskStore } from '@a2a-js/sd
 import { jsonRpcHandler, restHandler, UserBuilder } from '@a2a-js/sdk/server/express';
 import express from 'express';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { defineContract } from '../../../../src/entry/fleet.ts';
 import { a2a, http } from '../../../../src/features/fleet/external/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
 import { Ask, eventually, open, scratch } from './fleets.ts';
@@ -133,11 +135,9 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
           reply: (text) => bus.publish(AgentEvent.message(Message.fromJSON(message(text)))),
           begin: () =>
             bus.publish(AgentEvent.task(Task.fromJSON({ id: taskId, contextId, status: { state: 'TASK_STATE_WORKING' } }))),
-          artifact: (part) =>
+          artifact: (...parts) =>
             bus.publish(
-              AgentEvent.artifactUpdate(
-                TaskArtifactUpdateEvent.fromJSON({ ...of, artifact: { artifactId: 'a', parts: [part] } }),
-              ),
+              AgentEvent.artifactUpdate(TaskArtifactUpdateEvent.fromJSON({ ...of, artifact: { artifactId: 'a', parts } })),
             ),
           untilCancelled: () => new Promise((resolve) => cancels.set(taskId, () => resolve(status('CANCELED')))),
         });
@@ -170,6 +170,40 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
     expect(received).toMatchObject([
       { parts: [{ text: 'say ping' }], metadata: { skein: { agent: 'remote', correlation: expect.any(String) } } },
     ]);
+  });
+
+  const FILES = [
+    { filename: 'a.png', mediaType: 'image/png', raw: 'AP8=' },
+    { filename: 'b.pdf', mediaType: 'application/pdf', url: 'https://files.invalid/b.pdf' },
+  ];
+  const PATCH = { filename: 'c.patch', mediaType: 'text/x-patch', text: '+new' };
+  const Draw = defineContract('test.intent.draw.v1', z.object({}), {
+    result: z.object({ text: z.string(), files: z.array(z.record(z.string(), z.string())) }),
+  });
+  const answering = async (parts) =>
+    a2a((await server(({ begin, artifact, status }) => [begin(), artifact(...parts), status('COMPLETED')])).url);
+
+  it.each([
+    ['text and files', [{ text: 'done' }, ...FILES], { text: 'done', files: FILES }],
+    ['data and a text file', [{ data: { text: 'done' } }, PATCH], { text: 'done', files: [PATCH] }],
+    ['files alone', FILES, { text: '', files: FILES }],
+    ['no files', [{ text: 'done' }], { text: 'done', files: [] }],
+  ])('fills the field "files" from an answer of %s', async (_, parts, result) => {
+    const app = await serving(await answering(parts), { offers: [Draw] });
+    expect(await app.call(Draw, {})).toEqual(result);
+  });
+
+  it('warns of files that the contract has no field for', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const app = await serving(await answering([{ text: 'done' }, ...FILES]));
+    expect(await app.call(Ask, { text: '' })).toEqual({ text: 'done' });
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('declare "files"'), 'SkeinWarning');
+  });
+
+  it('fails if such files are the whole answer', async () => {
+    const app = await serving(await answering(FILES));
+    await expect(app.call(Ask, { text: '' })).rejects.toThrow('declare "files"');
   });
 
   it('follows the same task in a later attempt', async () => {
