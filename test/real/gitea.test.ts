@@ -139,6 +139,23 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect([checks.length, comments.length, hasConflict]).toEqual([PAGE_SIZE + 1, PAGE_SIZE + 1, null]);
   });
 
+  it('finds its closed pull request behind a page of others, and opens a new one for a new commit', async () => {
+    const forge = await open();
+    const draft = { branch: 'buried', base: 'main', title: 'Buried', body: '', head: await push('buried', 'buried.txt') };
+    const { number } = await forge.publish(draft);
+    await repository.edit(users.Ada, number, { state: 'closed' });
+    await push('later', 'later.txt');
+    for (let i = 0; i <= PAGE_SIZE; i++) {
+      const later = await users.Ada.api('POST', `${repository.path}/pulls`, { head: 'later', base: 'main', title: 'Later' });
+      await repository.edit(users.Ada, later.number, { state: 'closed' });
+    }
+    expect(await forge.publish(draft)).toMatchObject({ number, isNew: false });
+    const head = await push('buried', 'more.txt');
+    // This date ends the search.
+    expect(Date.parse((await users.bot.api('GET', `${repository.path}/git/commits/${head}`)).created)).toBeGreaterThan(0);
+    expect(await forge.publish({ ...draft, head })).toMatchObject({ isNew: true });
+  });
+
   it('sees a reopening behind pages of hidden events, and does not take a warning for a pass or a failure', async () => {
     const head = await push('hidden', 'hidden.txt');
     const forge = await open();

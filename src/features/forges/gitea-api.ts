@@ -81,8 +81,12 @@ export class GiteaApi {
    * - `field`: the name of the array, if the response is an object.
    * - `hasGaps`: the list has no usable total, so it is read until a page is empty.
    * - `isOptional`: a 404 counts as an empty list.
+   * - `endsAfter`: whether the pages after this item are of no interest.
    */
-  async list<T>(path: string, options: { field?: string; hasGaps?: boolean; isOptional?: boolean } = {}): Promise<T[]> {
+  async list<T>(
+    path: string,
+    options: { field?: string; hasGaps?: boolean; isOptional?: boolean; endsAfter?: (item: T) => Promise<boolean> } = {},
+  ): Promise<T[]> {
     const size = (this.#pageSize ??= await this.#readPageSize());
     return collectPages<T, number>(async (cursor) => {
       const page = cursor ?? 1;
@@ -95,7 +99,9 @@ export class GiteaApi {
       const total = Number(reply.headers.get('x-total-count'));
       const hasMore = options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
       // Gitea returns null in place of an item that it fails to load.
-      return [items.filter((item) => item !== null), hasMore ? page + 1 : null];
+      const loaded = items.filter((item) => item !== null);
+      const isLast = !hasMore || (loaded.length > 0 && (await options.endsAfter?.(loaded.at(-1)!)) === true);
+      return [loaded, isLast ? null : page + 1];
     });
   }
 

@@ -162,8 +162,13 @@ export function openGitea(connection: Connection, server: string, repository: st
     },
     async findEnded(_branch, commit) {
       const account = await api.account();
-      const recent = await api.get<Pull[]>('/pulls?state=closed&sort=recentupdate&limit=50');
-      const pull = recent.find((each) => each?.head.sha === commit && authorAccount(each) === account);
+      // Gitea cannot filter by branch. A pull request that last changed before the commit was made cannot have it.
+      const endsAfter = async (last: Pull): Promise<boolean> => {
+        const { status, json } = await api.request('GET', `/git/commits/${commit}?stat=false&files=false`, undefined, [404]);
+        return status === 404 || Date.parse(last.updated_at) < Date.parse((json as { created: string }).created);
+      };
+      const recent = await api.list<Pull>('/pulls?state=closed&sort=recentupdate', { endsAfter });
+      const pull = recent.find((each) => each.head.sha === commit && authorAccount(each) === account);
       return pull && { number: pull.number, url: pull.html_url };
     },
     create: (fields) => api.post('/pulls', fields),
