@@ -8,6 +8,7 @@ import type { LetterPosition, LetterTally, RecordQuery } from '../core/ports/ind
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
+import { recordPages } from '../runtime/embedded/pages.ts';
 
 const PAGE = 500;
 
@@ -82,14 +83,11 @@ export function allStores({ main, hosts }: LetterStores): readonly LetterStore[]
 }
 
 /** Yields all letters of a store in pages, in the order of their keys. */
-export async function* letterPages(store: LetterStore): AsyncIterable<readonly DeadLetter[]> {
-  for (let position = {}; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- page by page
-    const page = (await store.read({ table: DEAD_TABLE, prefix: '', limit: PAGE, ...position })) as unknown as DeadLetter[];
-    if (page.length > 0) yield page;
-    if (page.length < PAGE) return;
-    position = { after: page.at(-1)!.key };
-  }
+export function letterPages(store: LetterStore): AsyncIterable<readonly DeadLetter[]> {
+  return recordPages(
+    PAGE,
+    async (range) => (await store.read({ table: DEAD_TABLE, prefix: '', ...range })) as unknown as DeadLetter[],
+  );
 }
 
 /** Returns the letters that exist among up to 1,000 keys. */

@@ -185,10 +185,11 @@ async function findMessageOfUser(deployment: Deployment, subject: string, user: 
     .find(({ id, correlation, name, idempotencyKey }) => [id, correlation, name, idempotencyKey].includes(subject));
   if (found !== undefined) return found.correlation === subject ? subject : found.id;
   const what = `no message of the user ${JSON.stringify(user)} was found with the id or key ${subject}`;
+  const unread = pages.some(({ next }) => next !== null) ? [`Only the newest ${CANDIDATES_MAX} related messages were read.`] : [];
   throw new ProblemError({
     kind: 'missing',
     what,
-    details: [...new Set(pages.flatMap(({ notes }) => notes))],
+    details: [...new Set(pages.flatMap(({ notes }) => notes)), ...unread],
     next: 'skein messages --user ID',
   });
 }

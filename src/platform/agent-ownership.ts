@@ -13,6 +13,7 @@
 import { host as own } from '../core/contracts/index.ts';
 import { checkArgument, is } from '../core/kernel/index.ts';
 import type { Directory, Placement } from '../core/ports/index.ts';
+import { readAllPages } from '../runtime/embedded/pages.ts';
 import type { Left, OpenHost } from './host-handle.ts';
 
 export type { Left };
@@ -67,14 +68,11 @@ export class AgentOwnership {
   async release(agent: string): Promise<Left> {
     checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });
-    const handled: own.Handled[] = [];
-    for (let pageSize = 1; pageSize > 0;) {
-      // oxlint-disable-next-line no-await-in-loop -- one page after another
-      const page = await this.#ask({ kind: 'handled', agent, after: handled.at(-1)?.key ?? null });
+    const handled = await readAllPages<own.Handled>(async (last) => {
+      const page = await this.#ask({ kind: 'handled', agent, after: last?.key ?? null });
       if (page.kind !== 'handled') throw new Error('the host returned an unexpected answer');
-      handled.push(...page.handled);
-      pageSize = page.handled.length;
-    }
+      return page.handled;
+    });
     return { agent, epoch: (await this.#findPlacement(agent))?.epoch ?? 0, handled };
   }
 

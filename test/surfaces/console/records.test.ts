@@ -31,6 +31,14 @@ describe.skipIf(noChromium)('with Chromium, the views of memory, policy and ledg
     await ui.see('Nothing found', '.view');
   });
 
+  it('offers the ledgers of every page of their list', async () => {
+    const firstPage = /\/ledgers\?limit=500$/;
+    await ui.page.route(firstPage, (route) => route.fulfill({ json: { items: [], next: btoa('[""]') } }));
+    await ui.goto('/policy');
+    await ui.see('too-much', '.view');
+    await ui.page.unroute(firstPage);
+  });
+
   it('lists decisions and the active policy', async () => {
     await ui.checkView('/policy', { name: 'records-policy', shows: 'too-much' });
     await ui.see('a <b>person</b> decides', 'tbody');

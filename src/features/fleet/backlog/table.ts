@@ -4,6 +4,7 @@
  */
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
+import { pages } from '../../../runtime/embedded/pages.ts';
 import type { SendOptions } from '../../flow/client/send-options.ts';
 
 const MESSAGES_MAX = 100_000;
@@ -128,14 +129,9 @@ export class Backlog {
   async filter(matches: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
-    /* oxlint-disable no-await-in-loop -- page by page */
-    for (
-      let rows = this.exists ? await this.#queryRows(page, 0) : [];
-      rows.length > 0;
-      rows = await this.#queryRows(page, rows.at(-1)!.position)
-    )
+    if (!this.exists) return found;
+    for await (const rows of pages<BacklogRow>((last) => this.#queryRows(page, last?.position ?? 0)))
       for (const row of rows) if (matches(await row.message())) found.push(row);
-    /* oxlint-enable no-await-in-loop */
     return found;
   }
 

@@ -2,6 +2,7 @@
  * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
  * event loop.
  */
+import { recordPages } from '../../../runtime/embedded/pages.ts';
 import { FLOW_ACTOR } from '../../flow/core/plan.ts';
 import type { PartitionReader } from './source.ts';
 
@@ -15,11 +16,10 @@ export async function readTable<T>(
   recordsMax: number = Infinity,
 ): Promise<Map<string, T>> {
   const records = new Map<string, T>();
-  for (let position = {}; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- page by page
-    const page = await partition.records({ room: FLOW_ACTOR, table, prefix, limit: PAGE_RECORDS, ...position });
+  const pages = recordPages(PAGE_RECORDS, (range) => partition.records({ room: FLOW_ACTOR, table, prefix, ...range }));
+  for await (const page of pages) {
     for (const { key, value } of page) records.set(key, value as T);
-    if (page.length < PAGE_RECORDS || records.size >= recordsMax) return records;
-    position = { after: page.at(-1)!.key };
+    if (records.size >= recordsMax) break;
   }
+  return records;
 }

@@ -1,5 +1,6 @@
 /** Reads what a fleet or flow has spent on a range of days. It reads only the records of those days. */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { recordPages } from '../../../runtime/embedded/pages.ts';
 import type * as flow from '../../flow/core/index.ts';
 import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/limits/budgets.ts';
 import { FLOW_ACTOR, WHOLE } from '../../flow/core/plan.ts';
@@ -51,15 +52,12 @@ export async function readFleetSpending(
 }
 
 async function readDays(partition: PartitionReader, table: string, from: number, until: number): Promise<flow.SpendingRecord[]> {
-  const records: flow.SpendingRecord[] = [];
   const end = dayPrefix(until);
-  for (let after = dayPrefix(from); ;) {
-    const page = await partition.records({ room: FLOW_ACTOR, table, prefix: '', after, limit: PAGE }); // oxlint-disable-line no-await-in-loop -- page by page
-    const inRange = page.filter(({ key }) => key < end);
-    records.push(...inRange.map(({ value }) => value as unknown as flow.SpendingRecord));
-    if (inRange.length < PAGE) return records;
-    after = page.at(-1)!.key;
-  }
+  const days = recordPages(PAGE, async (range) => {
+    const page = await partition.records({ room: FLOW_ACTOR, table, prefix: '', after: dayPrefix(from), ...range });
+    return page.filter(({ key }) => key < end);
+  });
+  return (await Array.fromAsync(days)).flat().map(({ value }) => value as unknown as flow.SpendingRecord);
 }
 
 /**

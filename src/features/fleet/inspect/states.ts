@@ -5,6 +5,7 @@ import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, st
 import { readState } from '../../flow/storage/state-text.ts';
 import type { PoolRecord } from '../shards/instance-types.ts';
 import type { FleetSource } from './source.ts';
+import { readTable } from './read-table.ts';
 
 const PAGE = 1000;
 
@@ -46,8 +47,6 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
 
 /** Returns the instances of the shards that have the option, by shard. */
 export async function readInstances({ partitions }: FleetSource): Promise<Map<string, PoolRecord>> {
-  const records = await Promise.all(
-    partitions.map((one) => one.records({ room: FLOW_ACTOR, table: INSTANCE_TABLE, prefix: '', limit: PAGE })),
-  );
-  return new Map(records.flat().map(({ key, value }) => [key.slice(0, key.indexOf('/')), value as unknown as PoolRecord]));
+  const tables = await Promise.all(partitions.map((partition) => readTable<PoolRecord>(partition, INSTANCE_TABLE)));
+  return new Map(tables.flatMap((table) => [...table]).map(([key, pool]) => [key.slice(0, key.indexOf('/')), pool]));
 }

@@ -9,6 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
+import { recordPages } from '../../../runtime/embedded/pages.ts';
 import { FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE } from '../../flow/core/index.ts';
 import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './context-methods.ts';
 
@@ -147,10 +148,8 @@ export class SweptRequests {
 async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   for (const [actor, table, prefix] of REFERRING_TABLES)
-    for (let after: string | undefined = ''; after !== undefined;) {
-      const page: Awaited<ReturnType<typeof host.read>> = await host.read(actor, { table, prefix, after, limit: PAGE });
+    for await (const page of recordPages(PAGE, (range) => host.read(actor, { table, prefix, ...range }))) {
       for (const { value } of page) for (const [key] of JSON.stringify(value).matchAll(/[0-9a-f]{64}/g)) keys.add(key);
-      after = page[PAGE - 1]?.key;
     }
   return keys;
 }

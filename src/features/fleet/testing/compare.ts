@@ -5,7 +5,9 @@
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
+import { readAllPages } from '../../../runtime/embedded/pages.ts';
 import { findAmbiguity, offerersByType } from '../../flow/core/plan.ts';
+import type { FlowOutput } from '../../flow/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { simulateFleet } from './simulate-fleet.ts';
 import type { SimulatedFleet } from './types.ts';
@@ -109,12 +111,10 @@ async function runScenario(
   }
   const open = async (): Promise<number> => (await app.status()).open;
   for (const end = app.now + HORIZON_MS; app.now < end && (await open()) > 0; await runUntilIdle()) await app.advance(STEP_MS);
-  const outputs: string[] = [];
-  for (let after = 0, page = await app.outputs(0, PAGE); page.length > 0; page = await app.outputs(after, PAGE)) {
-    outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`));
-    after = page.at(-1)!.number;
-  }
-  const deadLetters = (await allLetters(app)).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
+  const stored = await readAllPages<FlowOutput>((last) => app.outputs(last?.number, PAGE));
+  const outputs = stored.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`);
+  const letters = await readAllPages<DeadLetter>((last) => app.deadLetters(last?.key));
+  const deadLetters = letters.map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
   return {
     outputs: outputs.toSorted(),
     results: results.toSorted(),
@@ -144,11 +144,4 @@ function without(all: readonly string[], removed: readonly string[]): string[] {
   const counts = new Map<string, number>();
   for (const one of removed) counts.set(one, (counts.get(one) ?? 0) + 1);
   return all.filter((one) => counts.set(one, (counts.get(one) ?? 0) - 1).get(one)! < 0);
-}
-
-async function allLetters(app: { deadLetters(after?: string): Promise<readonly DeadLetter[]> }): Promise<DeadLetter[]> {
-  const all: DeadLetter[] = [];
-  // oxlint-disable-next-line no-await-in-loop -- page by page
-  for (let page = await app.deadLetters(); page.length > 0; page = await app.deadLetters(page.at(-1)!.key)) all.push(...page);
-  return all;
 }

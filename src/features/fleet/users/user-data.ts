@@ -28,6 +28,7 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
+import { recordPages } from '../../../runtime/embedded/pages.ts';
 import type { LinkKind } from '../../flow/core/retention/user-index.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
@@ -57,12 +58,7 @@ export interface FoundState {
 }
 
 export async function* scanRecords(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
-  for (let position = {}; ;) {
-    const page = await store.records({ room, table, prefix, limit: PAGE, ...position }); // oxlint-disable-line no-await-in-loop -- page by page
-    yield* page;
-    if (page.length < PAGE) return;
-    position = { after: page.at(-1)!.key };
-  }
+  for await (const page of recordPages(PAGE, (range) => store.records({ room, table, prefix, ...range }))) yield* page;
 }
 
 export async function readLinks(store: ErasableStore, user: string): Promise<Links> {

@@ -8,6 +8,7 @@ import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { checkArgument, getField, type Id, is, sha256Hex, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { guarded } from '../../../platform/callbacks.ts';
 import { type Contract, type Envelope, userHash, userKey } from '../../../core/protocol/index.ts';
+import { readAllPages } from '../../../runtime/embedded/pages.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
 import type { MemoryQuestion, Offer, PeerState } from '../core/index.ts';
 import { isUserInstance, userInstance } from '../core/sharing/access.ts';
@@ -129,16 +130,11 @@ export class MemoryRequests {
   }
 
   /** Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an item's cursor. */
-  async allPages<K extends keyof Pages>(ask: K, getKey: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
-    const all: Pages[K][] = [];
-    for (let after = ''; ;) {
-      const question: MemoryQuestion = { ask, after };
-      // oxlint-disable-next-line no-await-in-loop -- page after page
-      const page = (await this.#host.ask(memory.MEMORY_ROOM, question)) as readonly Pages[K][];
-      all.push(...page);
-      if (page.length === 0) return all;
-      after = getKey(page.at(-1)!);
-    }
+  allPages<K extends keyof Pages>(ask: K, getKey: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
+    return readAllPages<Pages[K]>((last) => {
+      const question: MemoryQuestion = { ask, after: last === undefined ? '' : getKey(last) };
+      return this.#host.ask(memory.MEMORY_ROOM, question) as Promise<readonly Pages[K][]>;
+    });
   }
 
   /**

@@ -100,7 +100,7 @@ export type MemoryQuestion =
   | { readonly ask: 'engram'; readonly id: string }
   /** One page of up to a hundred items, starting after the key `after`. */
   | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
-  /** Up to a hundred problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
+  /** Problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
   /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
@@ -354,8 +354,8 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       const scope = this.#scopes.findByEntryId(question.id);
       return scope === null ? [] : entryVersions(scope, question.id);
     }
-    if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
-    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
+    if (question.ask === 'troubles') return this.#replicas.problems();
+    if (question.ask === 'transfers') return this.#replicas.transfers();
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
     if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
     if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
@@ -363,7 +363,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
-    if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE_SIZE);
+    if (question.ask === 'federations') return this.#federations.views();
     const { after = '' } = question;
     if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
     if (question.ask === 'scopes')

@@ -85,9 +85,8 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   };
   const names = listFolder(folder);
   if (names === null) return { ok: false, problems: [`directory ${folder} does not exist`] };
-  if (names.length > FILES_MAX) problems.push(`${names.length} files, at most ${FILES_MAX}`);
-  const filesEndingIn = (end: string, from = names): readonly string[] =>
-    from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
+  if (names.length > FILES_MAX) return { ok: false, problems: [`${names.length} files, at most ${FILES_MAX}`] };
+  const filesEndingIn = (end: string, from = names): readonly string[] => from.filter((each) => each.endsWith(end));
   if (filesEndingIn('.cedar').length === 0) problems.push('no *.cedar file: write one');
   const cedar = combineFiles(filesEndingIn('.cedar'), text);
   const schema = combineFiles(filesEndingIn('.cedarschema'), text);
@@ -205,17 +204,17 @@ export class PolicyFiles {
   capabilities(): readonly unknown[] {
     const folder = join(this.#folder, 'capabilities');
     if (!existsSync(folder)) return [];
-    return readdirSync(folder)
-      .filter((name) => name.endsWith('.json'))
-      .slice(0, CAPABILITIES_MAX)
-      .flatMap((name) => {
-        try {
-          return [readVersioned(readFileSync(join(folder, name), 'utf8'), join(folder, name))];
-        } catch (error) {
-          if (error instanceof NewerPolicyFormatError) process.emitWarning(`a capability is ignored: ${error.message}`);
-          return [];
-        }
-      });
+    const names = readdirSync(folder).filter((name) => name.endsWith('.json'));
+    if (names.length > CAPABILITIES_MAX)
+      process.emitWarning(`only ${CAPABILITIES_MAX} of the ${names.length} capabilities in ${folder} apply: delete expired ones`);
+    return names.slice(0, CAPABILITIES_MAX).flatMap((name) => {
+      try {
+        return [readVersioned(readFileSync(join(folder, name), 'utf8'), join(folder, name))];
+      } catch (error) {
+        if (error instanceof NewerPolicyFormatError) process.emitWarning(`a capability is ignored: ${error.message}`);
+        return [];
+      }
+    });
   }
 
   putCapability(id: string, capability: unknown): void {

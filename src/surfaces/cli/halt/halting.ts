@@ -141,7 +141,8 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
   if (unknown !== undefined) {
     const requestedScope = displayName(scope);
     const running = unknown.map(displayName);
-    const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
+    const more = running.length > NAMES_MAX ? ` and ${running.length - NAMES_MAX} more` : '';
+    const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')}${more})`;
     const what = `nothing that is running matches ${requestedScope}, so nothing was stopped${hint(requestedScope, running)}${runningList}`;
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(requestedScope)}`);
   } else if (acknowledgedMs !== null)

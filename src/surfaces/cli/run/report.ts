@@ -254,13 +254,15 @@ function nextLine({ next }: Task, style: Style): string[] {
 function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
   const { unusable = [], notes = [] } = baseline ?? {};
+  const otherNotes = notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `)));
   const wrapped = (texts: readonly string[]): string[] => texts.flatMap((text) => wrap(style, clean(text), 8));
   return [
     ...unusable.flatMap((problem) => [
       ...wrapped([`unusable at the start: ${problem.check}: ${problem.cause}.`, `Remedy: ${problem.remedy}.`]),
       ...unusableOutputLines(problem).map((line) => `        ${clean(line)}`),
     ]),
-    ...wrapped(notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `))).slice(0, NOTES_SHOWN)),
+    ...wrapped(otherNotes.slice(0, NOTES_SHOWN)),
+    ...wrapped(otherNotes.length > NOTES_SHOWN ? [`and ${otherNotes.length - NOTES_SHOWN} more notes: --json`] : []),
     ...wrapped(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${withCheckOnce(flaky).join(', ')}`]),
   ];
 }

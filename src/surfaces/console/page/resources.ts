@@ -1,17 +1,12 @@
 /** The hooks through which the console's views read the HTTP API. A null path loads nothing. */
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks';
 import { linkHere, navigate, useQuery, withQuery } from './router.ts';
-import { type Loaded, LOADING, type Pace, Source } from './sources.ts';
+import { type Loaded, LOADING, type Pace, type Page, Source } from './sources.ts';
 import { Store, useStore } from './store.ts';
 import type { Endpoint } from './routes.ts';
 
 export interface Resource<T> extends Loaded<T> {
   readonly reload: () => void;
-}
-
-export interface Page<T> {
-  readonly items: readonly T[];
-  readonly next: string | null;
 }
 
 export interface Paged<T, P = Page<T>> extends Resource<P> {
@@ -28,10 +23,15 @@ const NOTHING = new Store<Loaded<unknown>>(LOADING);
  * Reads an API path once, or at an interval if `pace` is a number of milliseconds. It is also read again after each action of the
  * user. Components that read the same path share one `Source`, which does the loading.
  */
-export function useData<T>(path: Endpoint<T> | null, pace: Pace = 'once'): Resource<T> {
-  const source = useMemo(() => (path === null ? null : Source.of(path, pace)), [path, pace]);
+export function useData<T>(path: Endpoint<T> | null, pace: Pace = 'once', readsAllPages = false): Resource<T> {
+  const source = useMemo(() => (path === null ? null : Source.of(path, pace, readsAllPages)), [path, pace, readsAllPages]);
   useLayoutEffect(() => source?.use(), [source]);
   return { ...(useStore(source ?? NOTHING) as Loaded<T>), reload: () => source?.reload() };
+}
+
+/** Reads every page of a list, for a view that has no pager, such as the choices of a menu. */
+export function useAllPages<P extends Page<unknown>>(path: Endpoint<P>, pace: 'once' | number = 'once'): Resource<P> {
+  return useData(path, pace, true);
 }
 
 /** Streams the updates of a route that supports server-sent events. Any other route is polled. */

@@ -2,7 +2,8 @@
  * Keeps the data of one API path current for all components that show it. A source streams or polls, retries with backoff, and
  * pauses while the tab is hidden.
  */
-import { ApiError, readServerEvents, type Problem, send, UNREACHABLE } from './api.ts';
+import { ApiError, call, readServerEvents, type Problem, send, UNREACHABLE } from './api.ts';
+import { withQuery } from './router.ts';
 import { Store } from './store.ts';
 
 /** A browser opens at most six connections to a server, for all tabs together. Live paths beyond this number are polled. */
@@ -20,6 +21,11 @@ export interface Loaded<T> {
   readonly problem: Problem | null;
 }
 
+export interface Page<T> {
+  readonly items: readonly T[];
+  readonly next: string | null;
+}
+
 /** How to read a path: once, as a stream, or by polling at this interval in milliseconds. */
 export type Pace = 'once' | 'live' | number;
 
@@ -34,30 +40,34 @@ let streams = 0;
 export class Source extends Store<Loaded<unknown>> {
   readonly #path: string;
   readonly #pace: Pace;
+  readonly #readsAllPages: boolean;
+  readonly #key: string;
   #subscribers = 0;
   #failures = 0;
   #isStreaming = false;
   #stop = new AbortController();
 
-  static of(path: string, pace: Pace): Source {
-    const key = `${pace} ${path}`;
-    return sources.get(key) ?? sources.set(key, new Source(path, pace)).get(key)!;
+  static of(path: string, pace: Pace, readsAllPages: boolean): Source {
+    const key = `${pace} ${readsAllPages} ${path}`;
+    return sources.get(key) ?? sources.set(key, new Source(key, path, pace, readsAllPages)).get(key)!;
   }
 
-  private constructor(path: string, pace: Pace) {
+  private constructor(key: string, path: string, pace: Pace, readsAllPages: boolean) {
     super(LOADING);
+    this.#key = key;
     this.#path = path;
     this.#pace = pace;
+    this.#readsAllPages = readsAllPages;
   }
 
   /** Subscribes to the source, and returns a function that unsubscribes. The source loads for as long as it has subscribers. */
   use(): () => void {
-    sources.set(`${this.#pace} ${this.#path}`, this);
+    sources.set(this.#key, this);
     if (this.#subscribers++ === 0) this.reload();
     return () => {
       if (--this.#subscribers > 0) return;
       this.#stop.abort();
-      sources.delete(`${this.#pace} ${this.#path}`);
+      sources.delete(this.#key);
       updateConnection();
     };
   }
@@ -116,6 +126,7 @@ export class Source extends Store<Loaded<unknown>> {
     });
     try {
       resetWatchdog();
+      if (this.#readsAllPages) return this.#succeed(await readAllPages(`/api/v1${this.#path}`, signal));
       const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
       if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true)
         return this.#succeed(await response.json());
@@ -146,6 +157,13 @@ export class Source extends Store<Loaded<unknown>> {
     });
     updateConnection();
   }
+}
+
+async function readAllPages(url: string, signal: AbortSignal, cursor?: string): Promise<Page<unknown>> {
+  const page = await call<Page<unknown>>(withQuery(url, { cursor }), { signal });
+  if (page.next === null) return page;
+  const rest = await readAllPages(url, signal, page.next);
+  return { ...rest, items: [...page.items, ...rest.items] };
 }
 
 /** Whether a retry may succeed. Status 0 means that the server could not be reached. */

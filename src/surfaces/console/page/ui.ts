@@ -28,7 +28,8 @@ export {
 } from './format.ts';
 export { IS_REPORT } from './is-report.ts';
 export { useShortcut } from './keyboard.ts';
-export { type Page, type Paged, useData, useLive, usePaged } from './resources.ts';
+export { type Paged, useAllPages, useData, useLive, usePaged } from './resources.ts';
+export type { Page } from './sources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
 export { useMissingRoleReason, useSession } from './session.ts';
 export { type Endpoint, endpoint, get, post, type Schema } from './routes.ts';

@@ -11,6 +11,7 @@ import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
 import { countLettersByAudience, type Database, readLedger } from '../../../../runtime/postgres/index.ts';
 import { readRecords } from '../../../../runtime/postgres/records.ts';
+import { recordPages } from '../../../../runtime/embedded/pages.ts';
 import type { Account } from '../../../flow/core/limits/budgets.ts';
 import { partitionHost, PARTITIONS_MAX } from '../../names.ts';
 import type { ClusterClient } from '../client.ts';
@@ -81,13 +82,13 @@ export async function countByAudience(link: Link, partition: StoredPartition): P
   const indexed = await countLettersByAudience(partition.database, partition.id);
   if (indexed !== null) return indexed;
   const counts = new Map<string, number>();
-  for (let position = {}; ;) {
-    const query = { table: DEAD_TABLE, prefix: '', limit: COUNT_PAGE, ...position };
-    const page = (await queryHostRecords(link, partition, query)) as unknown as DeadLetter[]; // oxlint-disable-line no-await-in-loop -- page by page
-    for (const { audience } of page) counts.set(audience, (counts.get(audience) ?? 0) + 1);
-    if (page.length < COUNT_PAGE) return counts;
-    position = { after: page.at(-1)!.key };
-  }
+  const letters = recordPages(
+    COUNT_PAGE,
+    async (range) =>
+      (await queryHostRecords(link, partition, { table: DEAD_TABLE, prefix: '', ...range })) as unknown as DeadLetter[],
+  );
+  for await (const page of letters) for (const { audience } of page) counts.set(audience, (counts.get(audience) ?? 0) + 1);
+  return counts;
 }
 
 /** One sentence for each region whose partitions `readPartitions` leaves out. */

@@ -25,6 +25,7 @@ import {
   Split,
   Table,
   Time,
+  useAllPages,
   useData,
   useEffect,
   useRef,
@@ -50,7 +51,7 @@ type SearchResponse = Schema<'SearchMemoryResponse'>;
 export const MEMORY: Area = { views: { '/memory': Memories } };
 
 function Memories({ query }: ViewProps): View {
-  const memories = useData(endpoint('/memories', { limit: 500 }));
+  const memories = useAllPages(endpoint('/memories', { limit: 500 }));
   const empty = (
     <Empty title="No memories" command="skein memory learn 'TEXT'">
       Agents add them with ctx.learn. The memory of a cluster is in the state directory of each node.
@@ -108,8 +109,8 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
         isCurrent={(hit: Hit) => hit === current}
         empty={<Empty title="Nothing found">Try other words, another scope or another user.</Empty>}
       />
-      {items.length === LIMIT && (
-        <p class="dim">These are the first {LIMIT} results. Add words or select a scope or a user to see others.</p>
+      {items.length >= LIMIT && (
+        <p class="dim">These are the first {items.length} results. Add words or select a scope or a user to see others.</p>
       )}
     </Split>
   );

@@ -20,6 +20,7 @@ import {
   Table,
   Tabs,
   Time,
+  useAllPages,
   useData,
   usePaged,
   type View,
@@ -48,7 +49,7 @@ export const POLICY: Area = { views: { '/policy': PolicyView } };
 
 function PolicyView({ query }: ViewProps): View {
   const policy = useData(endpoint('/policy'), 10_000);
-  const ledgers = useData(endpoint('/ledgers', { limit: 500 }));
+  const ledgers = useAllPages(endpoint('/ledgers', { limit: 500 }));
   const active = policy.data?.active;
   const status = active != null && <Badge tone="ok">{active.slice(0, 12)} active</Badge>;
   // Offers the ledgers to choose from: fleets first, then runs, then the rest. The ledgers of a fleet's partitions

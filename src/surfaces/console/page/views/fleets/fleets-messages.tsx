@@ -9,7 +9,7 @@ import {
   navigate,
   post,
   Select,
-  useData,
+  useAllPages,
   usePaged,
   useState,
   type View,
@@ -105,7 +105,7 @@ export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
 }
 
 function SendFields({ fleet }: { readonly fleet: string }): View {
-  const contracts = useData(endpoint('/fleets/{fleet}/contracts', { fleet, limit: 500 }));
+  const contracts = useAllPages(endpoint('/fleets/{fleet}/contracts', { fleet, limit: 500 }));
   const [chosen, choose] = useState('');
   const fields = ({ items }: NonNullable<typeof contracts.data>): View => {
     // Only the fleet's inputs and the contracts that its agents offer to callers can be sent.

@@ -28,7 +28,7 @@ import {
   Split,
   type Stat,
   Stats,
-  useData,
+  useAllPages,
   useEffect,
   useLive,
   useQuery,
@@ -52,7 +52,7 @@ export const MESH: Area = { views: { '/mesh': MeshView } };
 function MeshView(): View {
   const live = useLive(endpoint('/mesh'));
   const mesh = live.data?.mesh ?? null;
-  const list = useData(endpoint('/fleets', { limit: 500 }), FLEETS_POLL_MS);
+  const list = useAllPages(endpoint('/fleets', { limit: 500 }), FLEETS_POLL_MS);
   const fleets =
     list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
   const emptyState = (
