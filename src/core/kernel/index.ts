@@ -2,7 +2,7 @@
  * The kernel: primitives without domain knowledge, such as time types, seeded randomness, ids, bytes, hashes, JSON, errors,
  * option checks and bounded queues.
  */
-export { type Millis, type MonotonicMillis } from './time.ts';
+export type { Millis, MonotonicMillis } from './time.ts';
 export { assert, InvariantError, unreachable } from './assert.ts';
 export {
   compareBytes,
