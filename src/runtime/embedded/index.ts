@@ -237,3 +237,4 @@ export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
 export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
 export { createGitStateDirectory, gitDirectories } from './git-state.ts';
+export { pages, readAllPages, recordPages } from './pages.ts';

@@ -14,7 +14,9 @@ export async function* pages<T>(read: ReadPage<T>, fullSize = 1): AsyncGenerator
 
 /** Returns the items of all pages, up to the first empty one. */
 export async function readAllPages<T>(read: ReadPage<T>): Promise<T[]> {
-  return (await Array.fromAsync(pages(read))).flat();
+  const all: T[] = [];
+  for await (const page of pages(read)) all.push(...page);
+  return all;
 }
 
 /** Yields the pages of a table in key order. `read` spreads `range` into its record query. */
