@@ -1,7 +1,8 @@
 /**
  * Members in three processes join a three-node cluster over WebSockets, with keys. `BENCH_CONNECTIONS` of the `BENCH_MEMBERS` have a
  * connection of their own, and the rest are multiplexed. Commit times come from the members' logs, on the machine's monotonic clock.
- * Needs PostgreSQL and `nats-server`. `BENCH_ONLY=cascade` measures only the cascades, after the same actions.
+ * Needs PostgreSQL and `nats-server`. `BENCH_ONLY=cascade` measures only the cascades, after the same actions, and
+ * `BENCH_ONLY=first` only the first action.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -38,8 +39,13 @@ interface Cluster {
 export default async function remoteMembersBench(): Promise<readonly Measurement[]> {
   if (!USES_SOURCE) compiled();
   return withCluster(async (cluster) => {
-    const firstRound = await act(cluster);
-    const later = await repeat(ROUNDS, () => act(cluster));
+    const { inWindow, missing } = await act(cluster);
+    const firstRound = [
+      share('Members inside the window in the first round', [inWindow], 95),
+      { name: 'Members that did not commit in the first round', unit: '', samples: [missing], target: { value: 0 } },
+    ];
+    if (process.env.BENCH_ONLY === 'first') return firstRound;
+    const later = await repeat(ROUNDS, async () => (await act(cluster)).inWindow);
     const parallel = await repeat(ROUNDS, () => cascade(cluster, 'parallel'));
     const wave = await repeat(ROUNDS, () => cascade(cluster, 'wave'));
     const cascades = [p95('Parallel', parallel), p95('Wave', wave)];
@@ -47,13 +53,6 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
     const gathers = await repeat(2 * ROUNDS, (round) => order(cluster.caller, 'gather', round));
     const atQuorum = gathers.filter(({ reached, invited }) => reached && invited === MEMBERS).length;
     const recoveryMs = await recover(cluster);
-    const share = (name: string, samples: number[], value: number): Measurement => ({
-      name,
-      unit: '%',
-      better: 'higher',
-      samples,
-      target: { value },
-    });
     return [
       { name: 'Members with a connection of their own', unit: '', samples: [CONNECTIONS] },
       {
@@ -61,7 +60,7 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
         unit: '',
         samples: [MEMBERS - CONNECTIONS],
       },
-      share('Members inside the window in the first round', [firstRound], 95),
+      ...firstRound,
       share('Members inside the window in later rounds', later, 95),
       ...cascades,
       share(`Gathers at quorum with 5 % of members failing, of ${gathers.length}`, [(100 * atQuorum) / gathers.length], 99),
@@ -76,6 +75,10 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
   });
 }
 
+function share(name: string, samples: number[], value: number): Measurement {
+  return { name, unit: '%', better: 'higher', samples, target: { value } };
+}
+
 function p95(name: string, times: readonly number[]): Measurement {
   return {
     name: `${name} cascade, until the last member commits: p95 of ${times.length}`,
@@ -85,11 +88,12 @@ function p95(name: string, times: readonly number[]): Measurement {
   };
 }
 
-/** Returns the percentage of all members that committed inside the window. */
-async function act(cluster: Cluster): Promise<number> {
+/** Returns the percentage of all members that committed inside the window, and the number that did not commit. */
+async function act(cluster: Cluster): Promise<{ inWindow: number; missing: number }> {
   const at = await order(cluster.caller, 'act');
   const times = await takeCommitTimes(cluster);
-  return at === null ? 0 : (100 * times.filter((time) => Math.abs(time - at) <= WINDOW_MS).length) / MEMBERS;
+  const inWindow = at === null ? 0 : (100 * times.filter((time) => Math.abs(time - at) <= WINDOW_MS).length) / MEMBERS;
+  return { inWindow, missing: MEMBERS - times.length };
 }
 
 async function cascade(cluster: Cluster, strategy: 'wave' | 'parallel'): Promise<number> {

@@ -1,15 +1,16 @@
 /** A remote member that moves between the nodes of a cluster. */
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { idle, recorder, SAFE, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
-import { LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
+import { duplicates, LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => {
   const servers = useCluster();
 
-  it('that moves to another node counts once, its spending follows it, and any node revokes its token', async () => {
+  async function startNodes() {
     const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
     const up = async (node) => {
       const app = await cluster.open(fleet({ name: 'edge', agents: [idle], budget: { usd: 1 } }), { node });
@@ -17,7 +18,26 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => 
       onTestFinished(() => api.close());
       return { app, url: api.origin };
     };
-    const [a, b] = [await up('a'), await up('b')];
+    return { a: await up('a'), b: await up('b') };
+  }
+
+  it('whose key is in use on another node is reported, and waits until the name is free', async () => {
+    const { a, b } = await startNodes();
+    const { token } = await a.app.createMemberToken({ members: ['till'], leaseMs: 15_000 });
+    const options = { token, key: join(a.app.home, 'till.key'), members: ['till'], actions: [Switch], commit() {} };
+    const first = await remote({ url: a.url, ...options });
+    const second = await remote({ url: b.url, ...options });
+    await until(async () => (await duplicates(a.app)).includes('till'));
+    expect((await a.app.mesh.act(Switch, { version: 1 }, SAFE)).members).toMatchObject([{ node: 'b', outcome: 'committed' }]);
+    expect(first.errors).toEqual(['replaced', 'key-in-use']);
+    expect(second.errors).toEqual([]);
+
+    await second.joined.leave();
+    await until(() => first.joined.isConnected);
+  }, 180_000);
+
+  it('that moves to another node counts once, its spending follows it, and any node revokes its token', async () => {
+    const { a, b } = await startNodes();
     const { id, token } = await b.app.createMemberToken({ members: ['device'], ...LONG_LEASE });
     const link = await startLink(a.url);
     const { calls, handlers } = recorder();

@@ -10,7 +10,7 @@ import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../cluster/security/certificates.ts';
 import { checkSender } from '../features/fleet/mesh/member-proofs.ts';
 import { command, idle, outcomes, PATIENT, SAFE } from '../features/fleet/mesh/meshes.ts';
-import { LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
+import { duplicates, LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { PYTHON_ENV, PYTHON_MEMBER, pythonWithExtras as python } from '../fixtures/python.ts';
 import { blockOf, blocksOf } from '../manual/examples.ts';
@@ -199,6 +199,17 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     expect(await registered()).toBe(JSON.parse(readFileSync(key, 'utf8')).publicKey);
     await app.mesh.revoke(['a']);
     expect((await second.seen('raised')).code).toBe('key-revoked');
+  });
+
+  it('waits while another client has its key, and then returns', async () => {
+    const { app, url, newToken } = await start();
+    const options = { url, token: await newToken({ leaseMs: 10_000 }), key: join(newHome(), 'a.key'), members: ['a'] };
+    await joinedMember(options);
+    const { joined, errors } = await remote(options);
+    await expect.poll(() => duplicates(app), PATIENT).toEqual(['a']);
+    expect(errors).toEqual([]);
+    await joined.leave();
+    await soon(async () => expect((await app.mesh.ask('hi')).answered).toBe(1));
   });
 
   it('names the cause of each refusal', async () => {

@@ -38,6 +38,7 @@ import { Enrolment } from './members/enrolment.ts';
 import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { FunctionMembers } from './members/function-members.ts';
+import { commitsMax } from './members/function-requests.ts';
 import { MemberConnection, type MemberSocket, type Relayed } from './members/member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMembers, RESULTS_LABEL } from './members/member-info.ts';
 import { countResult } from './metrics.ts';
@@ -111,10 +112,10 @@ export class MeshNode implements Sector {
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
     this.agents = definition.agents.map(({ plan }) => plan.name);
-    this.#remoteMembers = new RemoteMembers(
-      options.checkMemberToken,
-      async (members) => link && this.#survey({ members }, { claimedBy: link.node }),
-    );
+    this.#remoteMembers = new RemoteMembers(options.checkMemberToken, warn, async (members) => {
+      if (link === undefined || members.length === 0) return [];
+      return (await this.#survey({ members }, { claimedBy: link.node, isRefusable: true })).members.map(({ name }) => name);
+    });
     this.#coordinator = new Coordinator({
       incarnation: randomUUID(),
       node: link?.node ?? 'local',
@@ -126,6 +127,9 @@ export class MeshNode implements Sector {
       },
       enrolled: (selection) => this.enrolment.select(selection),
       holds: (type, members) => this.#catchUp.holds(type, members),
+      busyMs: () => performance.eventLoopUtilization().active,
+      functionsMax: commitsMax,
+      duplicates: () => this.#remoteMembers.duplicates(),
     });
     this.enrolment = new Enrolment(registry, link, this.#coordinator, (selection, mode) => this.#survey(selection, mode));
     this.#values = new CurrentValues({
@@ -469,7 +473,7 @@ export class MeshNode implements Sector {
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
       case 'claimed':
-        return this.#remoteMembers.disconnect(effect.names);
+        return void this.#remoteMembers.disconnect(effect.names, effect.refusable);
       case 'quarantined':
         if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);

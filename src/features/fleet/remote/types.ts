@@ -34,7 +34,7 @@ export interface ConnectMemberOptions<
    * may be expired or omitted.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
-  /** The names of the members, which the token must allow. A newer connection with one of them and the same key replaces this one. */
+  /** The names of the members, which the token must allow. A newer connection with one of them and the same key replaces this one, which then waits until the name is free. */
   readonly members: readonly string[];
   /**
    * Where the members keep the key that they sign with: the path of a file, or an object like `localStorage`. Their names then

@@ -32,3 +32,4 @@ export type { Mode, RESTRICTIONS, allowedIn, modeForActiveShare } from './modes.
 export type { clampLog, quantileStep } from './quantiles.ts';
 export type { BeforeT, QUORUM, QuorumRule, Tally, Verdict, decideBeforeT, trinaryQuorum } from './quorum.ts';
 export type { AGENTS_MAX, SHAPE, Shape, Topology, defaultClassCounts, ensureCapacity } from './topology.ts';
+export { FUNCTION_MS_MAX } from './members/fan-out.ts';

@@ -156,6 +156,7 @@ export function healthLines({ mode, members, active, breaker, sectors, conflicts
       ...(sector.breaker === 'closed' ? sector.trippedClusters : [sector.name]).map((name) => `${name}: its breaker has tripped`),
       ...(sector.storeError === undefined ? [] : [`${sector.name}: its quarantines are not stored: ${sector.storeError}`]),
       ...(sector.absent ?? []).map((name) => `${sector.name}: ${name} is quarantined and not connected`),
+      ...(sector.duplicates ?? []).map((name) => `two clients use the name ${name}: give each device its own name and key`),
     ]),
     ...conflicts.map(({ member, type, detail }) => `conflict of ${member}, ${type}: ${detail}`),
   ];

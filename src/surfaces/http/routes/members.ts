@@ -172,6 +172,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           ),
           // The quarantined members that are not connected.
           absent: Type.Optional(Names),
+          duplicates: Type.Optional(Names),
           storeError: Type.Optional(Type.String()),
         }),
       ),

@@ -1,6 +1,8 @@
 // Function members in an embedded fleet.
+import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { fleet } from '../../../../src/entry/fleet.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
@@ -121,4 +123,32 @@ test.each(['prepare', 'commit', 'answer'])(
     expect((await app.status()).budget.used).toMatchObject({ usd: 3, tokens: 10 });
   },
   120_000,
+);
+
+test('a function commits while other calls take all its slots', async () => {
+  const gate = Promise.withResolvers<string>();
+  const { app, mesh, cdn, act } = await start({ answer: () => gate.promise });
+  const prepare = () => soon(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64));
+  await joined(app, { members: ['cache'], actions: [Switch], prepare, commit() {} });
+  const acting = act();
+  await soon(() => expect(cdn.types).toContain('prepare'));
+  const gathers = Promise.all(Array.from({ length: 64 }, () => mesh.gather(Vote, {})));
+  expect(outcomes(await acting)).toEqual({ cache: 'committed', cdn: 'committed' });
+  gate.resolve('yes');
+  await gathers;
+}, 120_000);
+
+test.skipIf(process.platform !== 'linux')(
+  'the limit on open files decides how many functions an action may have',
+  async () => {
+    const script = 'ulimit -n 200; exec "$0" tools/bench.ts function-members';
+    const { stderr } = await promisify(execFile)('/bin/sh', ['-c', script, process.execPath], {
+      cwd: join(import.meta.dirname, '../../../..'),
+      env: { ...process.env, BENCH_SOURCE: '1', BENCH_FUNCTIONS: '50,50,100', BENCH_DIRECTORY: newHome() },
+    });
+    // The second action finds the connections of the first still open.
+    expect(stderr.match(/50 committed/g)).toHaveLength(2);
+    expect(stderr).toMatch(/abort: at most \d\d functions can commit together, but this action has 100 .*ulimit -n/);
+  },
+  240_000,
 );

@@ -17,6 +17,10 @@ export async function remote(options) {
   return { joined, errors };
 }
 
+export async function duplicates({ mesh }) {
+  return (await mesh.status()).sectors.flatMap((sector) => sector.duplicates);
+}
+
 export async function rawClient(origin: string) {
   const socket = new WebSocket(`${origin.replace('http', 'ws')}/api/v1/members/connect`);
   onTestFinished(() => socket.close());

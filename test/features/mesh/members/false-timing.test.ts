@@ -11,7 +11,7 @@ const inLaterPongs = (change) => (frame) => (frame.pong && frame.ack > 0 ? { ...
 
 describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
   /** The longest time from a request to T in 20 actions, in which every member must commit. */
-  function timeToTarget({ members = ['other'], claimsMs, isMeasured, ...host } = {}) {
+  function timeToTarget({ members = ['other'], claimsMs, isFunction, ...host } = {}) {
     const world = new World('1', { hasRoot });
     if (hasRoot) world.startRoot();
     const node = world.startNode('a');
@@ -21,7 +21,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
       node.input({
         type: 'host-measured',
         host: key,
-        path: { delayMs: claimsMs, slowDelayMs: claimsMs, offsetMs: claimsMs, boundMs: claimsMs, isMeasured },
+        path: { delayMs: claimsMs, slowDelayMs: claimsMs, offsetMs: claimsMs, boundMs: claimsMs, isFunction },
       });
     world.run(10_000);
     const times = Array.from({ length: 20 }, () => {
@@ -54,7 +54,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     { members: [{ name: 'slow', takesMs: 800 }] },
     { delayMs: 400 },
     { delayMs: 400, claimsMs: 400 },
-    { claimsMs: 800, isMeasured: true },
+    { claimsMs: 800, isFunction: true },
   ])('T allows for a member that really is slow: %j', (slow) => {
     expect(timeToTarget(slow)).toBeGreaterThan(800);
   });

@@ -72,13 +72,28 @@ export class World {
     this.root?.input({ type: 'nodes', nodes: [...this.nodes.values()].filter((node) => node.isAlive).map((node) => node.name) });
   }
 
-  startNode(name, { delayMs = 1, offsetMs = 0 } = {}) {
-    const machine = new Coordinator({ incarnation: `node${this.#serial++}`, node: name, hasRoot: this.hasRoot });
+  /** `sendMs` is the time that the node's thread needs for each `prepare` and `decide`, which queue for it. */
+  startNode(name, { delayMs = 1, offsetMs = 0, sendMs = 0, functionsMax } = {}) {
+    const sentAt = new Map();
+    const busyMs = () => sendMs * [...sentAt.values()].filter((at) => at <= this.now).length;
+    const queueMs = ({ host, frame }) => {
+      if (sendMs === 0 || !['prepare', 'decide'].includes(frame.message?.type)) return 0;
+      const key = `${host} ${frame.seq}`;
+      if (!sentAt.has(key)) sentAt.set(key, Math.max(this.now, ...sentAt.values()) + sendMs);
+      return Math.max(0, sentAt.get(key) - this.now);
+    };
+    const machine = new Coordinator({
+      incarnation: `node${this.#serial++}`,
+      node: name,
+      hasRoot: this.hasRoot,
+      busyMs,
+      functionsMax,
+    });
     const node = this.#process(machine, offsetMs, (effect) => {
       if (effect.type === 'store') this.#store(node, effect);
       else if (effect.type === 'send-host') {
         const host = node.hosts.get(effect.host);
-        if (host) this.#carry(host.delayMs, effect.frame, (frame) => host.input({ type: 'frame', frame }));
+        if (host) this.#carry(host.delayMs + queueMs(effect), effect.frame, (frame) => host.input({ type: 'frame', frame }));
       } else if (effect.type !== 'send-root') this.told.push({ ...effect, node: name, at: this.now });
       else if (!node.isCutOff) {
         this.framesAtRoot += 1;

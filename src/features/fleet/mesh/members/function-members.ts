@@ -5,17 +5,16 @@
 import { type Duplex, duplexPair } from 'node:stream';
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../../core/kernel/index.ts';
 import { isLoopback } from '../../../../runtime/embedded/http-guard.ts';
-import { Slots } from '../../client/connection.ts';
 import type { MeshLink } from '../link.ts';
 import type { Sector } from '../sector.ts';
 import { FunctionCaller } from './function-calls.ts';
 import { FunctionRelay, type RelayHost } from './function-relay.ts';
+import { FunctionRequests } from './function-requests.ts';
 import { writeLine } from './lines.ts';
 import type { MemberSocket, Relayed } from './member-connection.ts';
 import { DECLARATION_CHARS_MAX, type JoinLine, nameTakenMessage, parseClientLine, reservedAmong } from './member-lines.ts';
 import type { RemoteMembers } from './remote-members.ts';
 
-const REQUESTS_MAX = 1_024;
 const DESCRIBE_MS = 20_000;
 
 type AcceptingSector = Sector & { accept(socket: MemberSocket, relayed: Relayed): void };
@@ -23,7 +22,8 @@ type AcceptingSector = Sector & { accept(socket: MemberSocket, relayed: Relayed)
 export class FunctionMembers implements RelayHost {
   readonly sector: AcceptingSector;
   readonly caller: FunctionCaller;
-  readonly slots: Slots = new Slots(REQUESTS_MAX);
+  readonly requests: FunctionRequests = new FunctionRequests();
+  openRuns = 0;
   readonly noteLease: RelayHost['noteLease'];
   readonly #link: MeshLink | undefined;
   readonly #relays = new Map<string, { readonly enrolment: string; readonly socket: Duplex; readonly joined: Promise<void> }>();

@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { oneWayDelays, type RemotePath } from '../../../mesh/core/index.ts';
+import { FUNCTION_MS_MAX, oneWayDelays, type RemotePath } from '../../../mesh/core/index.ts';
 import { withTimeLimit } from '../../client/abort.ts';
 import { Slots } from '../../client/connection.ts';
 import type { FunctionEndpoint } from '../../keys/key-rows.ts';
@@ -14,6 +14,7 @@ import type { FunctionReply, FunctionStep } from '../../remote/function-wire.ts'
 import { truncateReason } from '../action-runner.ts';
 import type { Sector } from '../sector.ts';
 import type { FunctionCaller } from './function-calls.ts';
+import type { FunctionRequests } from './function-requests.ts';
 import type { RemotePeer } from './line-host.ts';
 import { readLines, writeLine } from './lines.ts';
 import { type AskLine, type NodeLine, parseClientLine } from './member-lines.ts';
@@ -30,7 +31,8 @@ const EARLY_MS = 500;
 export interface RelayHost {
   readonly sector: Sector;
   readonly caller: FunctionCaller;
-  readonly slots: Slots;
+  readonly requests: FunctionRequests;
+  openRuns: number;
   /** Notes for how long a member may act without hearing of a halt. */
   noteLease(leaseMs: number): void;
 }
@@ -62,7 +64,7 @@ export class FunctionRelay implements RemotePeer {
     this.#url = url;
     this.#socket = socket;
     this.#roundTripsMs = [roundTripMs];
-    setMaxListeners(REQUESTS_MAX, this.#closed.signal);
+    setMaxListeners(0, this.#closed.signal);
     this.joined = new Promise((resolve) => {
       readLines(socket, (text) => {
         resolve();
@@ -85,7 +87,7 @@ export class FunctionRelay implements RemotePeer {
   #path(): RemotePath {
     const { delayMs } = oneWayDelays(this.#roundTripsMs);
     const slowDelayMs = Math.max(...this.#roundTripsMs) + JITTER_MS;
-    return { delayMs, slowDelayMs, offsetMs: this.#offsetMs, boundMs: this.#roundTripsMs.at(-1)!, isMeasured: true };
+    return { delayMs, slowDelayMs, offsetMs: this.#offsetMs, boundMs: this.#roundTripsMs.at(-1)!, isFunction: true };
   }
 
   #receive(line: NodeLine): void {
@@ -108,12 +110,14 @@ export class FunctionRelay implements RemotePeer {
     const report = (line: object): void => this.#send({ ...line, run, member: this.#name });
     let step: FunctionStep = { type: 'prepare', id, contract, payload, at: plannedAt && plannedAt + this.#offsetMs };
     this.#runs.set(run, open);
+    this.#host.openRuns += 1;
     try {
       const vote = await this.#call(step, signal);
       if (vote !== null) report(vote.line);
       if (vote?.line.type !== 'prepared') return;
       const at = await open.decision.promise;
-      const leadMs = this.#path().slowDelayMs + EARLY_MS;
+      const queueMs = Math.min((this.#host.openRuns - 1) * FUNCTION_MS_MAX, Math.max(0, at - this.#host.sector.clock()));
+      const leadMs = this.#path().slowDelayMs + EARLY_MS + queueMs;
       await sleep(Math.max(0, at - leadMs - this.#host.sector.clock()), null, { signal }).catch(() => {});
       const offsetMs = this.#offsetMs;
       step = { ...step, type: 'commit', prepared: vote.prepared };
@@ -131,6 +135,7 @@ export class FunctionRelay implements RemotePeer {
       else this.#warn(`did not confirm the ${step.type} of ${id}`, errorMessage(error));
     } finally {
       this.#runs.delete(run);
+      this.#host.openRuns -= 1;
     }
   }
 
@@ -155,7 +160,7 @@ export class FunctionRelay implements RemotePeer {
 
   /** Settles once the cost of the call is durable. Resolves with null if it was `unneeded` before its turn. `stop` interrupts it. */
   async #call(step: FunctionStep, unneeded: AbortSignal, stop = this.#closed.signal): Promise<FunctionReply | null> {
-    const { sector, caller, slots } = this.#host;
+    const { sector, caller, requests } = this.#host;
     const timeout = (): Error => new Error(`${this.#url} did not answer within ${REQUEST_MS_MAX} ms`);
     const exchange = async (): Promise<FunctionReply | null> => {
       if (unneeded.aborted) return null;
@@ -167,7 +172,7 @@ export class FunctionRelay implements RemotePeer {
       return reply;
     };
     try {
-      return await this.#slots.run(() => slots.run(exchange));
+      return await (step.type === 'commit' ? requests.commit(exchange) : this.#slots.run(() => requests.run(exchange)));
     } finally {
       await sector.spending.reports.pending(step.id);
     }

@@ -48,6 +48,7 @@ export interface SessionConnection {
 }
 
 export class RemoteSession implements NameHolder {
+  aliveUntil = 0;
   readonly #credentials: Credentials;
   readonly #sector: Sector;
   readonly #members: RemoteMembers;
@@ -116,7 +117,7 @@ export class RemoteSession implements NameHolder {
   }
 
   release(names: Iterable<string>): void {
-    for (const name of names) if (this.#names.delete(name)) this.#members.release(name);
+    for (const name of names) if (this.#names.delete(name)) this.#members.release(this, name);
   }
 
   replace(name: string): void {
@@ -174,6 +175,7 @@ export class RemoteSession implements NameHolder {
   #ping(line: PingLine, grant: MemberGrant): void {
     const remainingMs = grantEnd(grant) - Date.now();
     if (this.#refuse(this.#admission!.refusal())) return;
+    this.aliveUntil = performance.now() + grant.leaseMs / 2;
     if (this.#names.size > 0) this.#hadMembersAt = performance.now();
     if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
       return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);
@@ -226,7 +228,12 @@ export class RemoteSession implements NameHolder {
     const { members } = line;
     const added = members.filter((name) => !this.#names.has(name) && this.#names.add(name));
     this.#members.claim(this, added).then(
-      () => {
+      ([kept]) => {
+        if (kept !== undefined)
+          return this.#connection.end(
+            'key-in-use',
+            `another connection has joined as ${kept}, and keeps the name while it is alive`,
+          );
         // Names may have left in the meantime.
         const remaining = members.filter((name) => this.#names.has(name));
         if (remaining.length > 0) void this.#connection.apply({ ...line, members: remaining });

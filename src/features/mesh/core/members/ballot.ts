@@ -38,6 +38,8 @@ export interface VoteCount {
   readonly prepared: number;
   /** Members that have neither prepared nor dropped out. */
   readonly pending: number;
+  /** The time needed to send to all members. A pending one may just not have had its turn. */
+  readonly fanOutMs?: number;
 }
 
 /** The number of members that an operation waits for. */
@@ -98,7 +100,7 @@ export class Ballot {
   }
 
   /** Returns the decision, or null to keep waiting. It also updates `wakeAt`. */
-  verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
+  verdict({ invited, prepared, pending, fanOutMs = 0 }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
     const { at, votesBy } = this.plan;
     const preparedText = `${prepared} of ${invited} members prepared`;
     const quorumText = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
@@ -127,7 +129,7 @@ export class Ballot {
     const { isCold, leadMs } = this.#forecast;
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
     if (!this.#waitsForAll)
-      this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
+      this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, fanOutMs, 2 * this.#marginMs));
     if (pending > 0 && now < this.wakeAt) return null;
     return {
       decision: 'commit',

@@ -62,8 +62,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       node: options.node,
       roster,
       remotePaths: new Map(),
-      redactReason: options.redactReason,
-      holds: options.holds,
+      options,
+      openFunctions: () => [...this.#runs.values()].reduce((sum, run) => sum + run.openFunctions(), 0),
       store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
         up: () => {},
@@ -331,10 +331,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   /** Answers a survey from this sector's roster, after healing or quarantining the selected members if it asks for that. */
   #survey(request: SurveyRequest, now: number, reply: (answer: SurveyAnswer) => void): void {
     const { query, selection, heal, quarantine = false, health = false } = request;
-    const { roster, store, node, emit } = this.#sector;
+    const { roster, store, node, remotePaths, emit } = this.#sector;
+    if (request.claimedBy === node) return reply({ type: 'members', query, members: [] });
     if (request.claimedBy !== undefined) {
-      if (request.claimedBy !== node) emit({ type: 'claimed', names: selection.members ?? [] });
-      return reply({ type: 'members', query, members: [] });
+      const held = request.isRefusable === true ? roster.select(selection).filter(({ host }) => remotePaths.has(host)) : [];
+      emit({ type: 'claimed', names: selection.members ?? [], refusable: new Set(held.map(({ name }) => name)) });
+      return reply({ type: 'members', query, members: this.#listing(now).members(held) });
     }
     const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
     const listed = health
@@ -349,6 +351,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const sector = {
       ...roster.health(now),
       absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent(),
+      duplicates: this.#options.duplicates?.() ?? [],
       ...(request.summaries === true && { clusterSummaries: listing.summaries() }),
     };
     const answer = (): void =>

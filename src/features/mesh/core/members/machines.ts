@@ -140,6 +140,11 @@ export interface RootOptions extends MachineOptions {
 export interface CoordinatorOptions extends RootOptions {
   /** Lets the driver delay the `prepare` of one host's members. It is asked again at each poll. */
   readonly holds?: (action: string, members: readonly Member[]) => boolean;
+  /** A clock that advances only while the node's thread is busy. */
+  readonly busyMs?: () => number;
+  /** How many function members the open operations may have in total. */
+  readonly functionsMax?: () => number;
+  readonly duplicates?: () => readonly string[];
   readonly node: string;
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;
@@ -203,8 +208,8 @@ export type CoordinatorEffect =
    * is `missed` or `unknown`.
    */
   | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
-  /** Remote members with these names are joining another node. Close their connections before any later effect. */
-  | { readonly type: 'claimed'; readonly names: readonly string[] }
+  /** Remote members with these names are joining another node. Before any later effect, disconnect all that are not `refusable`. */
+  | { readonly type: 'claimed'; readonly names: readonly string[]; readonly refusable: ReadonlySet<string> }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string; readonly conflict?: Quarantine['conflict'] }

@@ -58,6 +58,8 @@ export interface Votes {
   readonly declined: number;
   /** From a sector: how many of the prepared members are remote, by the time that a decision takes to reach them. */
   readonly remote?: RemoteDelays;
+  /** From a sector: the time that it needs to send a decision to all its hosts, on top of their delays. */
+  readonly fanOutMs?: number;
   /** Sent after the decision if there are remote members: how many members have committed so far. */
   readonly committed?: number;
 }
@@ -130,6 +132,8 @@ export interface Offer {
   readonly health?: SectorCounts;
   /** The `required` members that a quarantine or a breaker keeps out. */
   readonly excluded?: readonly string[];
+  /** Why the sector could not deliver a decision to commit. */
+  readonly refusal?: string;
 }
 
 /** A coordinator's answer to a root that takes over an undecided operation. */

@@ -71,6 +71,7 @@ interface Part {
   declined: number;
   /** The prepared members that are remote. */
   remote: RemoteDelays;
+  fanOutMs: number;
   /** How many members are known to have committed. */
   committed: number;
   /** Whether it was told that the quorum has committed. */
@@ -175,8 +176,8 @@ export class RootOperation {
     if (part === undefined) return;
     if (message.type === 'forgotten') part.isForgotten = true;
     else if (message.type === 'votes') {
-      const { prepared, declined, remote = [], committed } = message;
-      Object.assign(part, committed === undefined ? { prepared, declined, remote } : { committed });
+      const { prepared, declined, remote = [], fanOutMs = 0, committed } = message;
+      Object.assign(part, committed === undefined ? { prepared, declined, remote, fanOutMs } : { committed });
     } else if (message.type === 'offer') {
       if (this.#phase === 'inviting')
         Object.assign(part, { offer: message, invited: message.invited, present: this.#root.presentOn(node) });
@@ -327,6 +328,7 @@ export class RootOperation {
     if (request.quorum === 1 && request.members === undefined && unreachable.length > 0)
       return `every member is required, but these nodes did not answer: ${unreachable.join(', ')}`;
     const parts = [...this.#parts.values()];
+    for (const { offer } of parts) if (offer?.refusal !== undefined) return offer.refusal;
     const invited = parts.reduce((sum, part) => sum + part.invited, 0);
     const lost = this.#root.census.unreachable((node) => this.#parts.get(node)?.offer !== undefined);
     return admissionRefusal(request, invited, [...parts.flatMap(({ offer }) => offer?.health ?? []), ...lost]);
@@ -408,12 +410,13 @@ export class RootOperation {
     const { absent, terms, at } = this.#begin!;
     if (this.#cancelReason !== undefined) return this.#abort(this.#cancelReason);
     // Requested names that no active member has (`absent`) count as invited, and so against the quorum.
-    const count = { invited: absent.length, prepared: 0, pending: 0 };
+    const count = { invited: absent.length, prepared: 0, pending: 0, fanOutMs: 0 };
     const remote: [delayMs: number, members: number][] = [];
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;
       if (part.offer === undefined || part.isForgotten || this.#root.isGone(node, now)) continue;
       count.prepared += part.prepared;
+      count.fanOutMs = Math.max(count.fanOutMs, part.fanOutMs);
       count.pending += part.invited - part.prepared - part.declined;
       for (const [delayMs, members] of part.remote) remote.push([this.#nodeDelayMs(node) + delayMs, members]);
     }
@@ -425,7 +428,7 @@ export class RootOperation {
     // same links in both directions, so it is a fresher bound.
     const isBounded = this.#request?.request.isPhase === true && this.run === this.#ownRun;
     const voteMs = isBounded ? now - this.#ballot!.openedAt : Infinity;
-    return this.#ballot!.verdict(count, this.#reachMs(Math.min(downMs, voteMs)), now + (this.#shiftMs ?? 0));
+    return this.#ballot!.verdict(count, this.#reachMs(Math.min(downMs, voteMs) + count.fanOutMs), now + (this.#shiftMs ?? 0));
   }
 
   /** The time needed to store a decision and deliver it. */
@@ -489,6 +492,7 @@ function newPart(invited: number): Part {
     prepared: 0,
     declined: 0,
     remote: [],
+    fanOutMs: 0,
     committed: 0,
     isConcluded: false,
     report: [],

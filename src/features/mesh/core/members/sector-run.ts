@@ -10,6 +10,7 @@ import type { ClockEstimate } from '../clock-bound.ts';
 import { conflictPriority } from '../conflicts.ts';
 import type { Cluster } from './clusters.ts';
 import type { Downlinks, Uplink } from './connections.ts';
+import { timeFanOut } from './fan-out.ts';
 import { chunks, driftMs } from './link.ts';
 import type { CoordinatorEffect, CoordinatorOptions } from './machines.ts';
 import {
@@ -48,8 +49,8 @@ export interface Sector {
   readonly roster: Roster;
   /** The hosts whose members are remote. */
   readonly remotePaths: Map<string, RemotePath>;
-  readonly redactReason: CoordinatorOptions['redactReason'];
-  readonly holds: CoordinatorOptions['holds'];
+  readonly options: CoordinatorOptions;
+  readonly openFunctions: () => number;
   readonly store: SectorStore;
   readonly hosts: Downlinks<SectorToHost>;
   readonly emit: (effect: CoordinatorEffect) => void;
@@ -62,7 +63,7 @@ interface Group {
   prepared: number;
   declined: number;
   committed: number;
-  readonly remote: RemotePath | undefined;
+  remote: RemotePath | undefined;
   /** Whether the host was sent a decision to commit. */
   mayCommit: boolean;
   /** When the members that have not voted were to start preparing, latest first. */
@@ -99,6 +100,8 @@ export class SectorRun {
   #hasNewVotes = false;
   #votedAt = -Infinity;
   #decisionLateMs = 0;
+  #estimateFanOut: ((now: number) => number) | undefined;
+  #fanOutMs = 0;
   /** T on this node's clock, once the decision is to commit. */
   #commitAt = Infinity;
 
@@ -114,7 +117,7 @@ export class SectorRun {
     this.forgetAt = now + RETENTION_MS;
     const matching = sector.roster.select(selection);
     const healthy = matching.filter((member) => !isQuarantined(member));
-    const invited = obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy;
+    const { invited, refusal } = this.#limitFunctions(obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy);
     for (const member of invited) {
       if (!this.#groups.has(member.host))
         this.#groups.set(member.host, {
@@ -174,7 +177,12 @@ export class SectorRun {
       health,
       ...(excluded && { excluded: excluded.map(({ name }) => name) }),
       ...(remoteMs !== undefined && { remoteMs }),
+      ...(refusal !== undefined && { refusal }),
     };
+  }
+
+  openFunctions(): number {
+    return this.offer.refusal === undefined ? this.#incompleteGroups().filter(([, { remote }]) => remote?.isFunction).length : 0;
   }
 
   /** Returns the state that a later root needs to continue the vote, or null if this sector cannot continue. */
@@ -194,6 +202,7 @@ export class SectorRun {
     const expiresAt = plan.expiresAt - clock.offsetMs;
     const at = plan.at === null ? null : plan.at - clock.offsetMs;
     this.#plan = { commitTimeoutMs, at };
+    this.#timeVote(at === null, now);
     const common = { type: 'prepare', run, id: this.id, action: this.#action, payload, at, expiresAt, commitTimeoutMs } as const;
     this.forgetAt = expiresAt + RETENTION_MS;
     for (const [host, group] of this.#incompleteGroups()) {
@@ -262,6 +271,9 @@ export class SectorRun {
     if (message.type === 'votes') {
       if (message.prepared + message.declined > group.members.length) return false;
       noteVotes(group, message.prepared + message.declined, now);
+      if (message.prepared > group.prepared) this.#fanOutMs = Math.ceil(this.#estimateFanOut?.(now) ?? 0);
+      // The request to prepare has just measured the function's path under this action's load.
+      if (group.remote?.isFunction === true) group.remote = this.#sector.remotePaths.get(host);
       group.prepared = message.prepared;
       group.declined = message.declined;
       if (group.remote !== undefined) group.committed = message.committed ?? 0;
@@ -323,6 +335,7 @@ export class SectorRun {
         run,
         prepared,
         declined,
+        fanOutMs: this.#fanOutMs,
         ...(remoteMs !== undefined && { remote: this.#preparedDelays() }),
       });
       this.#votedAt = now;
@@ -357,12 +370,39 @@ export class SectorRun {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
   }
 
+  #limitFunctions(members: Member[]): { readonly invited: Member[]; readonly refusal?: string } {
+    const { remotePaths, options, openFunctions } = this.#sector;
+    const functions = members.filter(({ host }) => remotePaths.get(host)?.isFunction);
+    if (functions.length === 0) return { invited: members };
+
+    const limit = options.functionsMax?.() ?? Infinity;
+    const open = openFunctions();
+    const excess = new Set(functions.slice(Math.max(0, limit - open)));
+    // A delivery is retried for the members that it leaves out.
+    if (excess.size === 0 || this.#isDelivery) return { invited: members.filter((member) => !excess.has(member)) };
+
+    const cause = `at most ${limit} functions can commit together, but this action has ${functions.length} and other open actions have ${open}`;
+    return { invited: members, refusal: `${cause}: select fewer, or raise the node's limit on open files (ulimit -n)` };
+  }
+
+  /** Only the node's busy time counts, which excludes `prepare`. A client's first action is slow too, so there all time counts. */
+  #timeVote(isAutomatic: boolean, now: number): void {
+    const { busyMs = () => 0 } = this.#sector.options;
+    const groups = [...this.#groups.values()];
+    const cold = groups.filter(
+      ({ remote, members }) => remote !== undefined && members.some(({ waitedMs }) => waitedMs === null),
+    );
+    const onNode = timeFanOut(groups, busyMs());
+    const onClients = timeFanOut(isAutomatic ? cold : [], now);
+    this.#estimateFanOut = (votedAt) => Math.max(onNode(busyMs()), onClients(votedAt));
+  }
+
   #sendPrepares(now: number): void {
-    const { hosts, roster, holds } = this.#sector;
+    const { hosts, roster, options } = this.#sector;
     for (const [host, prepare] of this.#held) {
       const group = this.#groups.get(host)!;
       const { members } = group;
-      const isHeld = (some: readonly Member[]): boolean => holds?.(this.#action, some) === true;
+      const isHeld = (some: readonly Member[]): boolean => options.holds?.(this.#action, some) === true;
       // A member that has left gets no delivery. Finding those is the slower check, so it comes last.
       if (!this.#isDelivery && isHeld(members) && isHeld(members.filter((member) => roster.isConnected(member)))) continue;
       this.#held.delete(host);
@@ -402,9 +442,9 @@ export class SectorRun {
    * at once.
    */
   #observe(member: Member, reported: HostResult, now: number): void {
-    const { roster, emit, redactReason } = this.#sector;
+    const { roster, emit, options } = this.#sector;
     const { reason } = reported;
-    const result = reason === undefined ? reported : { ...reported, reason: redactReason?.(this.id) ?? reason };
+    const result = reason === undefined ? reported : { ...reported, reason: options.redactReason?.(this.id) ?? reason };
     const { name, fault, conflict: type, reason: detail = '' } = result;
     const isNewlyQuarantined = roster.observe(member, this.#action, result, this.#groups.get(member.host)!.waitedMs);
     if (type !== undefined) {
@@ -432,7 +472,7 @@ export class SectorRun {
     for (const { remote, prepared, results, waitedMs } of this.#groups.values()) {
       if (remote === undefined || prepared === 0 || results.length > 0) continue;
       // A client reports its own delay, but its vote has just crossed the same path in both directions.
-      const delayMs = roundDelay(remote.isMeasured === true ? remote.slowDelayMs : Math.min(remote.slowDelayMs, waitedMs));
+      const delayMs = roundDelay(remote.isFunction === true ? remote.slowDelayMs : Math.min(remote.slowDelayMs, waitedMs));
       counts.set(delayMs, (counts.get(delayMs) ?? 0) + prepared);
     }
     return [...counts];

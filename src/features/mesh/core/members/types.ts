@@ -165,6 +165,8 @@ export interface SectorHealthReport {
    * first.
    */
   readonly absent?: readonly string[];
+  /** The members that a second client has tried to join as in the last minute, while the first was alive. */
+  readonly duplicates?: readonly string[];
   /** Why its quarantines and breakers are not stored yet. They are in force, and the write is retried. */
   readonly storeError?: string;
 }
@@ -225,8 +227,10 @@ export interface SurveyRequest {
   readonly summaries?: boolean;
   /** Allows the answer to list similar members as `peers`. */
   readonly grouped?: boolean;
-  /** The node that the selected remote members are joining. Every other node disconnects them, and none lists them. */
+  /** The node that the selected remote members are joining. Every other node lists those that it has, and disconnects them. */
   readonly claimedBy?: string;
+  /** Whether the claim may be refused. Version 0.5.0 omits it, and ignores the answer. */
+  readonly isRefusable?: boolean;
   /** Lists only the active leads, and two other active members of each sector. */
   readonly outline?: boolean;
   /** Asks the root which of these enrolled members are not connected. */
@@ -242,8 +246,8 @@ export interface RemotePath extends ClockEstimate {
   readonly delayMs: number;
   /** A one-way delay that is seldom exceeded. */
   readonly slowDelayMs: number;
-  /** Set if the node has timed the path itself. Otherwise the delays are the client's claim. */
-  readonly isMeasured?: true;
+  /** Set for a function member, whose path the node times itself. Otherwise the delays are the client's claim. */
+  readonly isFunction?: true;
 }
 
 export interface SurveyAnswer {

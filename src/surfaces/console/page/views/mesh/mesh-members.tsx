@@ -114,6 +114,7 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
     ...(count > 0 && { tone: 'bad' }),
   });
   const sum = (field: 'quarantined' | 'lost'): number => sectors.reduce((total, sector) => total + sector[field], 0);
+  const duplicates = sectors.flatMap((sector) => sector.duplicates ?? []);
   return (
     <>
       <Stats
@@ -130,6 +131,14 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
           <span>
             Enrolled, but not connected ({formatInteger(away.length)}): <Clipped text={away.join(', ')} chars={NAMES_CHARS} />
           </span>
+        </Notice>
+      )}
+      {duplicates.length > 0 && (
+        <Notice tone="bad">
+          <Clipped
+            text={`Give each device its own name and key. Two clients use: ${duplicates.join(', ')}`}
+            chars={NAMES_CHARS}
+          />
         </Notice>
       )}
       {current.length > 0 && (
