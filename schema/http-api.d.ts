@@ -3035,6 +3035,7 @@ export interface components {
                     readonly breaker: "closed" | "open" | "half-open";
                 }[];
                 readonly absent?: readonly string[];
+                readonly duplicates?: readonly string[];
                 readonly storeError?: string;
             }[];
             /** @description The enrolled members that were not connected */
