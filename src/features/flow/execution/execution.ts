@@ -67,6 +67,8 @@ export class Execution {
   readonly created: StartedOperation[] = [];
   /** The promises of calls that were refused before they started. */
   invalidCalls: Set<unknown> | undefined;
+  /** The async methods of the context that have failed before the handler awaited them. */
+  failedMethods: { readonly name: string; readonly promise: Promise<unknown> }[] | undefined;
   /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
   /**

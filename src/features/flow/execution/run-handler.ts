@@ -68,7 +68,7 @@ import { acceptSpend } from '../definition/usage.ts';
 import { observeSdks } from '../spending/observe-sdks.ts';
 import { RunSpending } from '../spending/run-spending.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { describeLeftovers } from './unawaited.ts';
+import { describeLeftovers, guardMethod } from './unawaited.ts';
 import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
 import { runThreads } from '../storage/thread-queries.ts';
@@ -406,7 +406,7 @@ class HandlerRun implements SuspendedRun {
       sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
       result: (id) => messages().result(id),
       cancel: (id) => messages().cancel(id),
-      callback: (options) => this.#callback(step, options),
+      callback: (options) => guardMethod(this.#execution, 'callback', this.#callback(step, options)),
       authorize: (tool, input, options) =>
         flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
       write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
@@ -580,8 +580,7 @@ class HandlerRun implements SuspendedRun {
     if (steps.length > 0) done.steps = steps;
     const { results } = this.#operations.steps;
     if (results.length > 0) done.results = results;
-    const { abandoned, started, log } = this.#execution;
-    const leftovers = describeLeftovers(abandoned, started.values(), log);
+    const leftovers = describeLeftovers(this.#execution);
     if (leftovers !== undefined) done.leftovers = leftovers;
     return done;
   }

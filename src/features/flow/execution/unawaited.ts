@@ -4,6 +4,8 @@
  */
 import { COMPENSATIONS, type Leftovers, listNames, type StepLog } from '../core/index.ts';
 import type { StartedOperation } from './execution-types.ts';
+import type { Execution } from './execution.ts';
+import { unrecorded } from '../inference.ts';
 import { WaitPromise } from '../operations/wait-promise.ts';
 
 /** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
@@ -40,6 +42,24 @@ export class StepPromise<T> extends Promise<T> {
 }
 
 /**
+ * Keeps the failure of an async method of the context from ending the process before the handler awaits it. The guard is added only
+ * on failure, because a second subscriber would cut the asynchronous stack that identifies the method's branch.
+ */
+export function guardMethod<T>(execution: Execution, name: string, promise: Promise<T>): Promise<T> {
+  if (promise instanceof WaitPromise) return promise;
+  const subscribe = (resolve: (value: T) => void, reject: (error: unknown) => void): void =>
+    void promise.then(resolve, (error: unknown) => {
+      const wasUsed = guarded.isUsed;
+      guarded.catch(() => {});
+      guarded.isUsed = wasUsed;
+      if (!wasUsed) (execution.failedMethods ??= []).push({ name, promise: guarded });
+      reject(error);
+    });
+  const guarded = unrecorded(() => new StepPromise(subscribe));
+  return guarded;
+}
+
+/**
  * Returns the operations that the handler has abandoned. Call it at the moment of the return. `turn` identifies the current
  * stretch of handler code: nothing can have won a race against a step that was started within it.
  */
@@ -59,18 +79,15 @@ export function findAbandoned(started: Iterable<StartedOperation>, log: StepLog,
  * Describes the leftovers of a run for the flow actor, or returns undefined if there are none. Call it once the run's requests
  * have been answered. An operation that is only a request to the actor, such as `ctx.start`, has then taken effect.
  */
-export function describeLeftovers(
-  abandoned: readonly StartedOperation[],
-  started: Iterable<StartedOperation>,
-  log: StepLog,
-): Leftovers | undefined {
+export function describeLeftovers({ abandoned, failedMethods = [], started, log }: Execution): Leftovers | undefined {
   const unawaited = abandoned.flatMap(({ at, name, isRequest }) => {
     const logged = log.operations.get(at);
     return isRequest === true && logged?.state === 'ended' && logged.endedWith !== 'error' ? [] : [name];
   });
+  for (const { name, promise } of failedMethods) if (!isUsed(promise)) unawaited.push(`ctx.${name}`);
   const unread: string[] = [];
   const waits: Leftovers['waits'][number][] = [];
-  for (const { at, kind, name, state, promise } of started) {
+  for (const { at, kind, name, state, promise } of started.values()) {
     if (kind !== 'signal' || state === 'dormant' || state === 'abandoned' || (state === 'ended' && isUsed(promise))) continue;
     const logged = log.operations.get(at);
     if (logged?.state === 'ended' && logged.endedWith === 'value') unread.push(name);

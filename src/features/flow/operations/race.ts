@@ -9,13 +9,15 @@ import { CancelledError, checkArgument, InvalidOptionError, is } from '../../../
 import { type Ending, operationIdentity, RACES } from '../core/index.ts';
 import type { BeginOperation, StartedOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
+import { guardMethod } from '../execution/unawaited.ts';
 import { asFinal } from '../failures.ts';
 import { unrecorded } from '../inference.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 const NAME_CHARS_MAX = 200;
+const CALL_METHODS = ['call', 'callAll', 'act', 'cascade', 'gather'] as const;
 /** The methods of a context that a fleet wraps in async functions. */
-const WRAPPED_METHODS = ['call', 'callAll', 'act', 'cascade', 'gather'] as const;
+const WRAPPED_METHODS = [...CALL_METHODS, 'callback', 'recall', 'revise', 'forget'] as const;
 
 interface Contestant {
   readonly name: string;
@@ -42,14 +44,15 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
   return unrecorded(() => runRace(execution, contestants));
 }
 
-/** Lets `ctx.race` find the operation behind each method that a fleet has wrapped. */
+/** Guards each method that a fleet has wrapped, and lets `ctx.race` find the operation behind a call. */
 export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAPPED_METHODS)[number], Function>): void {
   for (const name of WRAPPED_METHODS) {
     const method = ctx[name];
     // V8 allocates a function that is assigned directly to a property in the old generation, where it keeps the whole run alive.
     const tracked = (...args: unknown[]): unknown => {
       const count = execution.created.length;
-      const promise = method(...args) as Promise<unknown>;
+      const promise = guardMethod(execution, name, method(...args) as Promise<unknown>);
+      if (!CALL_METHODS.some((call) => call === name)) return promise;
       const operation = execution.created[count];
       if (operation === undefined) (execution.invalidCalls ??= new Set()).add(promise);
       else operation.wrapper = promise;
