@@ -258,3 +258,4 @@ export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded
 export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './execution/work-ids.ts';
 export type { skipStored, startAnywhere } from './execution/execution-skips.ts';
 export type { Execution } from './execution/execution.ts';
+export { type MapItem, runInTool, TOOL_KEYS, type ToolScope } from './operations/map-items.ts';

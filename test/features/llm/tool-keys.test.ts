@@ -78,7 +78,7 @@ describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout:
     return expectSameKeys(1, inputs, (given, input) => plain(given, script([['refund', input]])));
   });
 
-  it('survive approvals', () =>
+  it('stay the same when calls are approved in another order', () =>
     expectSameKeys(
       2,
       ['AB', 'BA'],

@@ -4,12 +4,18 @@
  */
 import { COMPENSATIONS, type Leftovers, listNames, type StepLog } from '../core/index.ts';
 import type { StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
 import { unrecorded } from '../inference.ts';
 import { WaitPromise } from '../operations/wait-promise.ts';
 
 /** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
 const WAITS_MAX = 256;
+
+interface Run {
+  readonly log: StepLog;
+  readonly started: ReadonlyMap<number, StartedOperation>;
+  readonly abandoned: readonly StartedOperation[];
+  failedMethods: { readonly name: string; readonly promise: Promise<unknown> }[] | undefined;
+}
 
 /**
  * The promise of a step, which notes how it is used. It does so with getters that return the native members, because an
@@ -45,7 +51,7 @@ export class StepPromise<T> extends Promise<T> {
  * Keeps the failure of an async method of the context from ending the process before the handler awaits it. The guard is added only
  * on failure, because a second subscriber would cut the asynchronous stack that identifies the method's branch.
  */
-export function guardMethod<T>(execution: Execution, name: string, promise: Promise<T>): Promise<T> {
+export function guardMethod<T>(execution: Run, name: string, promise: Promise<T>): Promise<T> {
   if (promise instanceof WaitPromise) return promise;
   const subscribe = (resolve: (value: T) => void, reject: (error: unknown) => void): void =>
     void promise.then(resolve, (error: unknown) => {
@@ -79,7 +85,7 @@ export function findAbandoned(started: Iterable<StartedOperation>, log: StepLog,
  * Describes the leftovers of a run for the flow actor, or returns undefined if there are none. Call it once the run's requests
  * have been answered. An operation that is only a request to the actor, such as `ctx.start`, has then taken effect.
  */
-export function describeLeftovers({ abandoned, failedMethods = [], started, log }: Execution): Leftovers | undefined {
+export function describeLeftovers({ abandoned, failedMethods = [], started, log }: Run): Leftovers | undefined {
   const unawaited = abandoned.flatMap(({ at, name, isRequest }) => {
     const logged = log.operations.get(at);
     return isRequest === true && logged?.state === 'ended' && logged.endedWith !== 'error' ? [] : [name];

@@ -15,9 +15,9 @@ import { unrecorded } from '../inference.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 const NAME_CHARS_MAX = 200;
-const CALL_METHODS = ['call', 'callAll', 'act', 'cascade', 'gather'] as const;
+const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather']);
 /** The methods of a context that a fleet wraps in async functions. */
-const WRAPPED_METHODS = [...CALL_METHODS, 'callback', 'recall', 'revise', 'forget'] as const;
+const WRAPPED_METHODS = ['call', 'callAll', 'act', 'cascade', 'gather', 'callback', 'recall', 'revise', 'forget'] as const;
 
 interface Contestant {
   readonly name: string;
@@ -52,7 +52,7 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
     const tracked = (...args: unknown[]): unknown => {
       const count = execution.created.length;
       const promise = guardMethod(execution, name, method(...args) as Promise<unknown>);
-      if (!CALL_METHODS.some((call) => call === name)) return promise;
+      if (!CALL_METHODS.has(name)) return promise;
       const operation = execution.created[count];
       if (operation === undefined) (execution.invalidCalls ??= new Set()).add(promise);
       else operation.wrapper = promise;
