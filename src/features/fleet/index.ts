@@ -32,6 +32,7 @@ export { importFleet, undoImport } from './cluster/import.ts';
 export { pullPolicy, pushPolicy, activePolicy } from './cluster/control/policy-mirror.ts';
 export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
+export { dismissLosses, readLosses } from './cluster/lost-commits.ts';
 export { askNodes, readClusterStatus, readOutlines, type ClusterStatus } from './cluster/control/status.ts';
 export { decodeError, type FleetRequest, type FleetSummary, type SignalState } from './client/wire.ts';
 export { CONTRACT_ROLES, type ListedContract } from './catalog/contract-list.ts';
