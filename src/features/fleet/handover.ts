@@ -176,7 +176,7 @@ class ReloadableFleet {
       try {
         while (this.#reopening !== null) {
           this.#reopening.stop.abort();
-          await this.#handover; // oxlint-disable-line no-await-in-loop -- the new instance may have to reopen too
+          await this.#handover; // the new instance may have to reopen too
         }
         return await this.#use(stopFleet);
       } finally {

@@ -68,12 +68,10 @@ export async function startLossLedger(node: ClusterNode, stopping: AbortSignal):
     if (!node.holds(partitionHost(fleet.name, 0))) return;
     const query = 'SELECT id, entry FROM skein.lost_commits WHERE fleet = $1 AND entry IS NOT NULL ORDER BY at';
     try {
-      /* oxlint-disable no-await-in-loop -- in order */
       for (const { id, entry } of await database.query<{ id: string; entry: Json }>(query, [fleet.name])) {
         await appendToLedger(node, `lost-commits ${id}`, entry, stopping);
         await database.query('UPDATE skein.lost_commits SET entry = NULL WHERE fleet = $1 AND id = $2', [fleet.name, id]);
       }
-      /* oxlint-enable no-await-in-loop */
     } catch (error) {
       if (stopping.aborted || (error instanceof SkeinError && error.retryable)) return;
       node.report('warn', `lost commits cannot be recorded in the ledger yet: ${errorMessage(error)}`);

@@ -6,7 +6,6 @@
  * last renewal and its last commits there, and its peers have found theirs. Its own are not enough: a pending commit may record a
  * message whose sending a peer has lost, and whose number that peer would use again.
  */
-/* oxlint-disable no-await-in-loop -- polling */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../../core/ports/index.ts';
 import { countLostEntries, type Database, type Queryable, SERVER_SQL } from '../../../runtime/postgres/index.ts';

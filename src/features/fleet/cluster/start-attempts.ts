@@ -1,5 +1,4 @@
 /** Repeats the start of a node that an unavailable database has interrupted. */
-/* oxlint-disable no-await-in-loop -- one attempt after another */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
