@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
+import { released, releasedVersion } from '../cluster/install-release.ts';
 import { command, idle, Switch } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { freePort } from '../runtime/nats/server.ts';
@@ -155,13 +156,12 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       await allHave(rebooted, 2);
     });
 
-    const released = process.env.SKEIN_TEST_RELEASED;
     it.skipIf(released === undefined)(
       'with SKEIN_TEST_RELEASED, keep their keys and clients through a rolling upgrade',
       async () => {
         const cluster = await servers.create(SETTINGS);
         const { devices, serve, url, ports } = await openSite(cluster);
-        const dist = realpathSync(released).replace(/\/dist\/.*/, '/dist');
+        const dist = realpathSync(released).replace(/\/dist\/.*/, releasedVersion === '0.4.0' ? '/dist' : '/dist/entry');
         const source = `import { agent, defineContract, fleet, Type } from '${dist}/fleet.js';
       export default fleet({ name: 'edge', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });`;
         const args = ['--listen', `${ports[0]}`, '--access', 'access.yaml'];
