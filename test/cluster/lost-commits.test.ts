@@ -24,13 +24,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
       name: 'shop',
       outputs: [Shipped],
       agents: [
-        agent('checkout', { inputs: [Order], outputs: [Ship] }, (order, ctx) => void ctx.emit(Ship, order)),
-        agent('shipper', { inputs: [Ship], outputs: [Shipped] }, async (order, ctx) => {
+        agent('checkout', { inputs: [Order], outputs: [Ship] }, (data, ctx) => ctx.emit(Ship, data)),
+        agent('shipper', { inputs: [Ship], outputs: [Shipped] }, async (data, ctx) => {
           await ctx.step('ship', async () => {
-            shipped.push(order.id);
+            shipped.push(data.id);
             await onShip();
           });
-          ctx.emit(Shipped, order);
+          ctx.emit(Shipped, data);
         }),
       ],
     });
@@ -146,7 +146,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     const shop = await newShop();
     const app = await shop.open();
     const client = where === 'its own process' ? app : await connectFleet({ store: shop.store, nats: shop.nats });
-    const received = [];
+    const received: string[] = [];
     const stop = new AbortController();
     const subscription = client.subscribe({ name: 'audit', signal: stop.signal }, ({ id }) => received.push(id));
     onTestFinished(() => (stop.abort(), subscription));

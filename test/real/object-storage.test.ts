@@ -110,7 +110,7 @@ it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS behind a gatew
   await startStorage();
   const origin = process.env.AWS_ENDPOINT_URL;
   const gateway = { condition: 'refused', mayRead: true };
-  const server = createServer(async (request, response) => {
+  const relay = async (request, response) => {
     const { method, headers, url } = request;
     const body = await buffer(request);
     if (method === 'HEAD' && !gateway.mayRead) return response.writeHead(403).end();
@@ -120,7 +120,8 @@ it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS behind a gatew
     forward(origin + url, { method, headers }, (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers))).end(
       body,
     );
-  }).listen(0, '127.0.0.1');
+  };
+  const server = createServer((request, response) => void relay(request, response)).listen(0, '127.0.0.1');
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, 'listening');
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${server.address().port}`);

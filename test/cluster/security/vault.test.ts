@@ -36,12 +36,13 @@ describe.skipIf(!hasVault)('with Vault, a master key', { timeout: 60_000 }, () =
   });
 
   /** Redirects every request to `target`, after calling `onRequest` with its number. */
-  async function useStandby(target, onRequest = (_count) => {}) {
+  async function useStandby(target, onRequest = (_count): unknown => undefined) {
     const standby = { requests: 0 };
-    const server = createServer(async (request, response) => {
+    const redirect = async (request, response) => {
       await onRequest(++standby.requests);
       response.writeHead(307, { location: target + request.url }).end();
-    }).listen(0, '127.0.0.1');
+    };
+    const server = createServer((request, response) => void redirect(request, response)).listen(0, '127.0.0.1');
     onTestFinished(() => server.close().closeAllConnections());
     await once(server, 'listening');
     vi.stubEnv('VAULT_ADDR', `http://127.0.0.1:${server.address().port}`);

@@ -61,7 +61,8 @@ async function expectSameKeys(count, [before, after], handler, options) {
   expect(await run(after)).toEqual(await run(before));
 }
 
-describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout: 120_000 }, ({ ask }) => {
+describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout: 120_000 }, (sdk) => {
+  const ask = (...args) => sdk.ask(...args);
   const plain = ({ ctx, url, refund }, prompt) => ask(ctx, url, { refund }, prompt);
 
   it('have a fixed derivation', async () => {
