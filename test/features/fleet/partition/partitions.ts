@@ -76,6 +76,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
         backend,
         cluster: {
           hasUserAddresses,
+          hasToolKeys: () => true,
           parts: (id, user) => router.access.parts(id, user),
           threads: (query, from) => router.access.threads(query, from),
         },
