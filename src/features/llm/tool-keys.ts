@@ -46,7 +46,7 @@ class ToolKeys {
     this.#ids = new Set(this.#storedIds.values());
   }
 
-  /** The id leaves out an enclosing tool call, since the request to a sub-agent is text that the model words anew each time. */
+  /** The id leaves out an enclosing tool call, because the model may phrase its request to a sub-agent differently. */
   identify(call: ToolCall, item: MapItem | undefined): ToolScope {
     const { name, qualifiedName = name, writtenInput } = call;
     const { items, scope = '' } = this.#execution;

@@ -146,7 +146,7 @@ export class RollbackWatch {
     const { database, heartbeatDatabase, fleet, session } = this.#node;
     const [row] = await heartbeatDatabase.query<{ server: string; renewedAt: number | null }>(PROBE, [fleet.name, session]);
     const { server, renewedAt } = row!;
-    // Commits are lost from the end. So a renewal stands for everything before it, whoever wrote it.
+    // Only the newest commits can be lost, so if the last renewal has survived, so have all earlier commits.
     const hasLostRenewal = renewedAt !== null && renewedAt < this.#renewedAt;
     const isCompared = server === (this.isComparing ? this.#comparison?.server : database.server);
     if (this.hasStopped || (isCompared && !hasLostRenewal)) return;
