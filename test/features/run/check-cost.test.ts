@@ -230,7 +230,7 @@ describe('previous tests', { timeout: 300_000 }, () => {
   });
 
   it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
-    'run whole only if an edit may patch shared code (needs pytest)',
+    'run whole if all files share a process (needs pytest)',
     async () => {
       const first = (line) => ({ 'test_a.py': `import fee\ndef test_a():\n    ${line}\n` });
       const { check } = project({
@@ -241,7 +241,7 @@ describe('previous tests', { timeout: 300_000 }, () => {
           "import fee, os\ndef test_other():\n    if os.path.exists('changed.md'): open(os.environ['LOG'], 'a').write('other\\n')\n    assert fee.RATE == 1\n",
       });
       const weakened = await check({ 'fee.py': 'RATE = 1\nBASE = 2\n', ...first('assert fee.BASE > 0') });
-      expect(weakened).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
+      expect(weakened).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 2 } });
       const patched = await check({ 'fee.py': 'RATE = 2\nBASE = 1\n', ...first('fee.RATE = 1') });
       expect(patched.needsReview).toContainEqual({ kind: 'edited-test', detail: expect.stringContaining('test_other') });
     },
@@ -251,6 +251,7 @@ describe('previous tests', { timeout: 300_000 }, () => {
     ['a deeper call', 'R = 2\ndef rate(): return R\ndef prime():\n    global R\n    R = 1\n'],
     ['an alias', 'R = [2]\ndef rate(): return R[0]\ndef prime():\n    alias = R\n    alias.insert(0, 1)\n'],
     ['a singleton', 'class S:\n    r = 2\n    def prime(self): self.r = 1\ns = S()\nprime = s.prime\ndef rate(): return s.r\n'],
+    ['a frame', 'R = 2\ndef rate(): return R\ndef prime():\n    (x for x in ()).gi_frame.f_globals.update(R=1)\n'],
     ['a cache', "def rate(r=2, cache={}): return cache.setdefault('r', r)\ndef prime(): rate(1)\n"],
   ])('hold an edit that repairs another file through %s (needs pytest)', async ([, rates]) => {
     const first = (condition) => ({ 'test_a.py': `import fee\ndef test_a():\n    assert ${condition}\n` });

@@ -78,7 +78,6 @@ export {
   referencesTo,
 } from '../verdict/core/screening/ambiguous-files.ts';
 export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
-export { isStateless } from '../verdict/core/screening/stateless-code.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { isToolConfig } from '../verdict/core/screening/tool-config.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
@@ -100,7 +99,7 @@ export { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/mark
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';
 export { readPatch } from '../verdict/core/screening/patch.ts';
-export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
+export { type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, testTitle } from '../verdict/core/test-names.ts';
 export {

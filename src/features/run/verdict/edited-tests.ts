@@ -1,14 +1,12 @@
 /** Decides which tests and checks an edit of test files can have influenced. */
 import { posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { readTree } from '../../../shared/workspace/repository/read-tree.ts';
 import { type ChangedFile, grepTree, loadedTestFiles, withRunnerCommand } from '../checks/io/index.ts';
 import { addedLines } from './added-code.ts';
 import { containsTestCases } from './core/screening/ambiguous-files.ts';
 import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
 import { onlyAddsTests } from './core/screening/test-edits.ts';
 import { isToolConfig } from './core/screening/tool-config.ts';
-import { mayReachSharedState } from './shared-state.ts';
 import type { Swapped } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
@@ -41,16 +39,14 @@ export async function selfContainedEdits(runs: TrialRuns, restored: Swapped, spe
   const edits = await readEdits(runs, restored);
   const paths = edits.map(({ path }) => path);
   const { files, areIsolated } = loadedTestFiles(await withRunnerCommand(spec, runs.accepted.payload, runs.io), paths);
+  if (!areIsolated && files.length > 0) return null;
+
   for (const { path, oldText, newText, holdsTests } of edits) {
     const added = addedLines({ path, before: oldText, after: newText });
     if (!holdsTests || WRITES_OR_STARTS.test(added) || /\.(?:java|kt)$/.test(path)) return null;
     // The runner's configuration may select tests outside the check's directory.
     const mayBeSelected = (name: string): boolean => name.includes(baseName(path)) || now.files?.[name] === path;
     if (!files.includes(path) && Object.keys(now.tests ?? {}).some(mayBeSelected)) return null;
-    if (areIsolated || !files.includes(path)) continue;
-
-    const tree = await readTree(runs.io, runs.accepted.payload.repository, runs.accepted.payload.tree);
-    for (const text of [newText, oldText]) if (await mayReachSharedState(tree, path, text)) return null;
   }
   const search = ['-l', '-F', '-w', ...[...paths.flatMap(importNames), 'isolate: false'].flatMap((text) => ['-e', text])];
   const referrers = await grepTree(runs.io, runs.accepted.payload, search, []);
