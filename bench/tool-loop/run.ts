@@ -20,7 +20,7 @@ const model: ReturnType<typeof wrapLanguageModel> = {
     const isDone = turn === Number(turns);
     const call = {
       type: 'tool-call',
-      toolCallId: `call-${turn}`,
+      toolCallId: crypto.randomUUID(),
       toolName: 'lookUp',
       input: JSON.stringify({ page: turn }),
     } as const;

@@ -346,10 +346,9 @@ export class DurableCalls {
     const inline =
       execution && new InlineCall(this.#ctx, execution, fromPage === undefined ? call : { ...call, isOutdated: false });
     const runInline = (): unknown => run(callerSignal, (preliminary) => call.onProgress?.([preliminary]));
-    const scope = toolKeys(execution)?.identify(call, contextItems.get(this.#ctx) ?? execution?.items.running);
     let output: unknown;
     try {
-      output = await runInTool(scope, () =>
+      output = await this.withKeys(call, () =>
         options === false || fromPage !== undefined || call.isAgent === true || inline?.wasInline === true
           ? (inline?.run(runInline) ?? runInline())
           : this.#tools.run(call, options, callerSignal, run, show),
@@ -361,6 +360,12 @@ export class DurableCalls {
     if (inline?.isResultLost === true) this.#lostResults.add(toolCallId);
     if (call.isWithheld !== true) this.showOutput(toolCallId, output);
     return output;
+  }
+
+  /** Runs a tool call, or one of its guardrails, with idempotency keys that do not depend on the call's id. */
+  withKeys<T>(call: ToolCall, run: () => T): T {
+    const execution = runningStep() === undefined ? executions.get(this.#ctx.message) : undefined;
+    return runInTool(toolKeys(execution)?.identify(call, contextItems.get(this.#ctx) ?? execution?.items.running), run);
   }
 
   /** Writes the output of a tool call to the stream. */

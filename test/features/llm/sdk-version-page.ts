@@ -11,7 +11,8 @@ const begin = (delta) => [
   { type: 'text-delta', id: '1', delta },
 ];
 const say = (text) => [...begin(text), { type: 'text-end', id: '1' }, finish('stop')];
-const call = (toolName) => [{ type: 'tool-call', toolCallId: 'c', toolName, input: '{"order":"A"}' }, finish('tool-calls')];
+const toolCallId = crypto.randomUUID();
+const call = (toolName) => [{ type: 'tool-call', toolCallId, toolName, input: '{"order":"A"}' }, finish('tool-calls')];
 
 let replies = [];
 let textShown = Promise.withResolvers();
@@ -90,7 +91,7 @@ await chat('reworded', [breakOff('On Mon'), say('On Friday.')]);
 await chat('approved', [call('refund'), say('Done.')], decide(true));
 await chat('rejected', [call('refund'), say('Sorry.')], decide(false));
 await chat('browser', [call('locate'), say('Leeds.')], (page) =>
-  page.addToolOutput({ tool: 'locate', toolCallId: 'c', output: 'Leeds' }),
+  page.addToolOutput({ tool: 'locate', toolCallId, output: 'Leeds' }),
 );
 await chat('deployed', [call('refund'), say('Sorry.')], async (page) => {
   await app.close();

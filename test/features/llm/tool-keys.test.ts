@@ -154,6 +154,16 @@ describe('the key of a tool', { timeout: 120_000 }, () => {
       });
     }));
 
+  it.each(['inputGuardrails', 'outputGuardrails'])('also identifies its %s', (kind) =>
+    expectSameKeys(6, ['AAB', 'BAA'], ({ ctx, url, note, refund }, orders) => {
+      const run = async ({ toolCall }) => {
+        note(`guard ${JSON.parse(toolCall.arguments).order}`);
+        return { behavior: { type: 'allow' } };
+      };
+      return SDKS[1].ask(ctx, url, { refund: { ...refund, [kind]: [{ name: 'g', run }] } }, script(refunds(...orders)));
+    }),
+  );
+
   it('ignores what a schema adds, and accepts any JSON that it removes', () =>
     expectSameKeys(1, [1, 2], ({ ctx, url, refund }, time) => {
       const inputSchema = Order.extend({ time: z.number().default(time) });

@@ -19,7 +19,12 @@ type Verdict = Partial<GuardrailFunctionOutput & ToolGuardrailFunctionOutput>;
 interface GuardrailArguments {
   readonly agent: AnyAgent;
   readonly context: RunContext;
-  readonly toolCall?: { readonly callId: string };
+  readonly toolCall?: {
+    readonly callId: string;
+    readonly name: string;
+    readonly namespace?: string | undefined;
+    readonly arguments: string;
+  };
 }
 
 /** Wraps the input or output guardrails of an agent or a runner. */
@@ -47,7 +52,8 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
 ): Promise<V> {
   await hooks.settled();
   const own = { ...args, agent: unwrap(args.agent) };
-  const verdict = await (scope.isLegacy ? execute(own) : askOnce(scope, refusal, own, () => execute(own)));
+  const ask = (): Promise<V> => askOnce(scope, refusal, own, () => execute(own));
+  const verdict = await (scope.isLegacy ? execute(own) : withKeysOfCall(scope, refusal, args, ask));
   if (verdict.tripwireTriggered || verdict.behavior?.type === 'throwException') scope.refusal ??= refusal;
   return verdict;
 }
@@ -56,6 +62,15 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
 export function guardrailStep({ stage, guardrail }: GuardrailRefusal, callId: string | undefined): string {
   const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
   return callId === undefined ? label : `${label} ${callId.slice(-NAME_CHARS_MAX / 2)}`;
+}
+
+/** A tool's guardrail takes its idempotency keys from the call that it judges. */
+function withKeysOfCall<T>(scope: RunScope, refusal: GuardrailRefusal, { toolCall }: GuardrailArguments, run: () => T): T {
+  if (toolCall === undefined) return run();
+  const { callId: id, namespace = '', arguments: writtenInput } = toolCall;
+  const name = guardrailStep(refusal, undefined);
+  const qualifiedName = `${name} ${namespace}.${toolCall.name}`;
+  return scope.calls.withKeys({ id, name, qualifiedName, stepName: guardrailStep(refusal, id), input: null, writtenInput }, run);
 }
 
 async function askOnce<V extends Verdict>(
