@@ -69,7 +69,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
   await until('a check works', () => existsSync(busy), 20_000);
   expect(await fleet.halt({ scope: 'run/1', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({
     value: {
-      answers: [{ who: 'warden land/1', stopped: expect.arrayContaining([expect.stringContaining('baseline')]), left: [] }],
+      answers: [{ who: 'warden land/1', stopped: expect.arrayContaining([expect.stringMatching(/^land /)]), left: [] }],
     },
   });
   expect(await landing).toMatchObject({ ok: false, problem: { kind: 'policy', what: 'run/1 is HALTED: nothing can start' } });
