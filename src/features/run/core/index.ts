@@ -99,7 +99,7 @@ export { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/mark
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';
 export { readPatch } from '../verdict/core/screening/patch.ts';
-export { type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
+export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, testTitle } from '../verdict/core/test-names.ts';
 export {
