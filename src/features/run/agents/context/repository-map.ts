@@ -1,6 +1,6 @@
 /**
  * Builds the repository map for an agent's prompt: the files of a commit with their main symbols, within a given size. The text
- * depends only on the commit's tree. If not everything fits, the most imported files come first, and the map states what it
+ * depends only on the commit's tree. If not everything fits, the names of source files come before any symbol, and the map states what it
  * omits.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -73,21 +73,32 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   };
   const outline = directoryOutline(files, chars / 5);
   if (fileCount === 0) return '';
-  // If all file names fit in two thirds of the map, list them all, and use the rest for symbols. Otherwise list only the files
-  // whose symbols fit. `mayFit` avoids rendering a huge list: each file takes at least three characters.
+
+  // `mayFit` avoids rendering a huge list: each file takes at least three characters.
   const mayFit = fileCount <= chars / 3;
   if (mayFit && render(fileCount, fileCount).length <= chars) return render(fileCount, fileCount);
+
+  // Tests and examples are named before any symbol too. Other files are, if all names leave a third of the map.
   const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;
-  const renderWithSymbolsOf = (count: number): string => render(hasAllNames ? fileCount : count, count);
-  let low = 0;
-  let high = Math.min(fileCount, chars);
-  // Binary search for the largest number of files whose symbols fit.
+  const wanted = hasAllNames ? fileCount : files.findLastIndex(({ path }) => importanceTier(path) <= 2) + 1;
+  const named = largest(Math.min(wanted, chars), (count) => render(count, 0).length <= chars);
+  const withSymbols = (count: number): string => render(Math.max(named, count), count);
+  const text = withSymbols(
+    named < wanted ? 0 : largest(Math.min(fileCount, chars), (count) => withSymbols(count).length <= chars),
+  );
+  return text.length <= chars ? text : '';
+}
+
+/** Finds the largest count up to `max` that fits, by binary search. `max` is tried first, because a full list needs no outline. */
+function largest(max: number, fits: (count: number) => boolean): number {
+  let low = fits(max) ? max : 0;
+  let high = max;
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
-    if (renderWithSymbolsOf(middle).length <= chars) low = middle;
+    if (fits(middle)) low = middle;
     else high = middle - 1;
   }
-  return renderWithSymbolsOf(low).length <= chars ? renderWithSymbolsOf(low) : '';
+  return low;
 }
 
 function directoryLines(files: readonly MappedFile[]): string[] {
