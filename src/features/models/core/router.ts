@@ -252,7 +252,8 @@ export class Router<A extends Ask> {
   /** The servers that list the model. If none does, all servers, because some accept any model name. */
   #serversWithModel({ model }: Pick<Ask, 'model'>): readonly number[] {
     const all = this.#servers.map((_, i) => i);
-    const withModel = all.filter((i) => this.#servers[i]!.models?.has(model) === true);
+    const names = [model, `${model}:latest`]; // Ollama lists a model with its tag
+    const withModel = all.filter((i) => names.some((name) => this.#servers[i]!.models?.has(name)));
     return withModel.length > 0 ? withModel : all;
   }
 

@@ -58,7 +58,7 @@ export function mergeModels(answers: readonly ModelsAnswer[]): { readonly status
 /** The answer to `GET /v1/models/NAME`, from the merged list. `name` may be percent-encoded. */
 export function pickModel(answers: readonly ModelsAnswer[], name: string): ReturnType<typeof mergeModels> {
   const all = answers.flatMap(({ models }) => models ?? []);
-  const model = all.find(({ id }) => id === name || id === unescape(name));
+  const model = all.find(({ id }) => [name, unescape(name), `${unescape(name)}:latest`].includes(id));
   if (model !== undefined) return { status: 200, body: model };
   if (answers.every(({ models }) => models === null)) return mergeModels(answers);
   return {
