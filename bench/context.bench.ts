@@ -6,6 +6,7 @@ import { hasLlamaServer, sumTokens, type Tokens, withLlamaServer } from '../exam
 import { type ChatRequest, recordRun, withoutSharing } from '../examples/cost/record-run.ts';
 import { retriedTasks, scriptedTasks, withQuickCheck } from '../examples/cost/workload.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
+import { replayAgents } from './context/agents.ts';
 import { assertChecksPassed, seededDraw } from './context/tasks.ts';
 
 /** The requests of each attempt. */
@@ -24,8 +25,7 @@ export default async function bench(): Promise<Measurement[]> {
     ...[5, 20, 80].map((n) => row(`${n} tasks`, mean(shared.slice(0, n)), 'no shared prefix', mean(unshared.slice(0, n)))),
     row('80 tasks', mean(shared), 'all tokens sent', mean(shared, 'sent')),
     ...(await measureEviction(tasks.slice(0, 5))),
-    await measureTurns(tasks.slice(0, 4), 'default slots', []),
-    await measureTurns(tasks.slice(0, 4), 'one swapped slot', ['--parallel', '1', '--slot-prompt-similarity', '0']),
+    ...(await measureAgents(tasks.slice(0, 4))),
     ...(await measureRetries(4)),
   ];
 }
@@ -66,18 +66,23 @@ async function measureEviction(tasks: Conversations): Promise<Measurement[]> {
   ];
 }
 
-/** Agents take turns, so that each request finds the previous agent's slot idle. */
-async function measureTurns(tasks: Conversations, setup: string, flags: readonly string[]): Promise<Measurement> {
-  const steps = Math.max(...tasks.map(({ length }) => length));
-  const turns = Array.from({ length: steps }, (_, step) => tasks.flatMap((requests) => requests[step] ?? [])).flat();
-  const measure = async (requests: readonly ChatRequest[]): Promise<number> =>
-    mean(await countEach([requests], flags)) / tasks.length;
-  return row(
-    `${tasks.length} tasks that take turns, ${setup}`,
-    await measure(turns),
-    'no shared prefix',
-    await measure(turns.map(withoutSharing)),
-  );
+/** If agents take turns, each request finds the previous agent's slot idle. */
+async function measureAgents(tasks: Conversations): Promise<Measurement[]> {
+  const setups = { 'default slots': [], 'one swapped slot': ['--parallel', '1', '--slot-prompt-similarity', '0'] };
+  const rows: Measurement[] = [];
+  for (const overlaps of [false, true]) {
+    for (const [setup, flags] of Object.entries(setups)) {
+      const measure = async (shares: boolean): Promise<number> => {
+        const sent = shares ? tasks : tasks.map((requests) => requests.map(withoutSharing));
+        const schedule = { agents: tasks.length, overlaps, shares };
+        return (await withLlamaServer(flags, (server) => replayAgents(server, sent, schedule))).processed / tasks.length;
+      };
+      const name = `${tasks.length} tasks that ${overlaps ? 'overlap' : 'take turns'}, ${setup}`;
+      const measured = row(name, await measure(true), 'no shared prefix', await measure(false));
+      rows.push(overlaps ? measured : { ...measured, target: { ratio: flags.length === 0 ? 1.1 : 0.6 } });
+    }
+  }
+  return rows;
 }
 
 async function measureRetries(tasks: number): Promise<Measurement[]> {

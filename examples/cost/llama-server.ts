@@ -19,6 +19,8 @@ export interface Tokens {
 }
 
 export interface LlamaServer {
+  /** The proxy's base URL. */
+  readonly url: string;
   /** Sends the requests through the proxy, one after another, and adds up the server's own counts. */
   count(requests: readonly ChatRequest[]): Promise<Tokens>;
   /** Writes the first slot to disk, or reads it back. The server needs `--slot-save-path`. */
@@ -62,6 +64,7 @@ export async function withLlamaServer<T>(flags: readonly string[], use: (server:
     );
     const proxy = await start(process.execPath, [...SKEIN, 'models', 'serve', direct, '--listen', '0'], /"url":"(.+?)"/);
     return await use({
+      url: proxy,
       count: async (requests) => {
         const counts: Tokens[] = [];
         for (const request of requests) {

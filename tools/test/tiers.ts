@@ -40,6 +40,7 @@ export const SLOW: readonly string[] = [
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
+  'test/features/run/model-agent/servers.test.ts',
   'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,cost-pool,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,merges,pull-request-rewrites,pull-requests,remembered-limits,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
   'test/features/run/checks/{activities,changes,cli-projects,dependencies,known-failures,postinstall,private-copies,strength}.test.ts',

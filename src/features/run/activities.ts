@@ -27,6 +27,7 @@ import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
 import { agentNeeds, privateStateDirectory } from './workspace/agent-needs.ts';
+import { servingModel } from './workspace/model-attempt.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE_PATHS, VERSION } from '../../shared/workspace/sandbox-paths.ts';
 import { groupingLandedChecks } from './checks/landed-checks.ts';
@@ -139,7 +140,9 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
       );
       const limited = payload.isCorrection || payload.isRevision ? hidingGitObjects(payload.repository, confined) : confined;
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
-      return usingCheckout(payload.workspace, async () => agent(await withRevertsMarked(payload, io.signal), limited));
+      return usingCheckout(payload.workspace, async () =>
+        agent(await withRevertsMarked(payload, io.signal), servingModel(options, payload, limited)),
+      );
     },
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),

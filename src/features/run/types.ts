@@ -189,6 +189,10 @@ export interface AgentChoice {
     } | null;
     readonly steps: number | null;
     readonly tokens: number | null;
+    /** Whether the model can run commands, in the full sandbox. Default: false. */
+    readonly shell?: boolean;
+    /** Further fields of each request, such as `temperature`. */
+    readonly request?: Readonly<Record<string, unknown>>;
     /**
      * Settings for the model's prompt:
      * - `map`: the size in characters of the repository overview in the prompt.

@@ -5,3 +5,4 @@ export { RunReader, type RunSnapshot } from './run-reader.ts';
 export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';
 export type { TaskKind, TaskOutline } from './run-outline.ts';
 export type { TaskList, WaitingTask } from './task-list.ts';
+export type { examineModels } from './doctor-models.ts';

@@ -232,7 +232,7 @@ export { searchFile, searchInMemory } from './store/search/search-file.ts';
 export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search/search-tables.ts';
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search/search-tables.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
-export type { createProxyAgent, followProxyVariables } from './proxy/clients.ts';
+export type { createProxyAgent, fetchWithoutTimeouts, followProxyVariables } from './proxy/clients.ts';
 export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
 export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';

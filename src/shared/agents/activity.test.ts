@@ -658,9 +658,12 @@ describe('attachments', () => {
   test("a model agent's tools read and search a large log, but change nothing there", async () => {
     const attachments = await attach({ 'ci.log': `${'ok\n'.repeat(400_000)}boom` });
     const env = { SKEIN_ATTACHMENTS: attachments };
-    const tools = createModelTools({ root: workspace, checks: [], env, signal: new AbortController().signal });
+    const tools = createModelTools({ root: workspace, checks: [], env });
     const log = join(attachments, 'ci.log');
-    expect(await tools.search.run({ text: 'boom', path: attachments })).toEqual({ ok: true, text: `${log}:400001: boom` });
+    expect(await tools.search.run({ text: 'boom', path: attachments, context: 0 })).toEqual({
+      ok: true,
+      text: `${log}:400001: boom`,
+    });
     expect((await tools.read.run({ path: log, from: 400_001 })).text).toContain('400001\tboom');
     expect(await tools.write.run({ path: log, text: '' })).toMatchObject({ ok: false });
     expect(await tools.read.run({ path: `${attachments}/../bin` })).toMatchObject({ text: expect.stringContaining('outside') });

@@ -18,11 +18,17 @@ export {
   installedVersion,
   isInstalled,
   modelNote,
+  modelToArgv,
+  OPENAI_COMPATIBLE,
   chooseModel,
   DEFAULT_MODEL_OPTIONS,
   resolveContextSettings,
   parseModelArgv,
 } from './model/model-config.ts';
+export type { ModelJob } from './model/main.ts';
+export { reportServer, withServerFacts } from './model/server-report.ts';
+export { Seats } from './model/slot-cache.ts';
+export type { Command, ToolOutput } from './model/tools.ts';
 export { askModelOnce } from './model/single-turn.ts';
 export { plannedAgentCommand, plannedPresetCommand } from './presets/planned-command.ts';
 export { presetForAgent, PRESETS, type Preset } from './presets/preset-table.ts';

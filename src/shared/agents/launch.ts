@@ -284,16 +284,14 @@ function isFileIn(workspace: string, claim: string): boolean {
  * it from the environment.
  */
 function modelInput(
-  { agent, budget, repository, sandbox, task }: work.AgentPayload,
+  { agent, budget, repository, role, task, checks = [] }: work.AgentPayload,
   taskPrompt: string,
   { prefix, delta }: Briefing,
   baseEnv: Readonly<Record<string, string>>,
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = parseModelArgv(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
-  // A check executes code that the model wrote, so the model gets its tool for running checks only in the full sandbox.
-  const offersCheck = sandbox === 'full';
-  const checks = offersCheck ? task.checks : [];
+  const ownChecks = role === 'reproduction' ? [] : task.checks.map((command) => ({ command, directory: '' }));
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
   // `skein models serve` uses these headers to divide its KV cache among clients.
   const headers = {
@@ -308,8 +306,7 @@ function modelInput(
     budget,
     ...(agent.attemptPrice === null && { pricing: agentPricing(agent, env) }),
     timeoutMs: agent.timeout,
-    checks,
-    offersCheck,
+    checks: [...checks, ...ownChecks],
     project: repository,
   };
   return { env, stdin: JSON.stringify(job) };

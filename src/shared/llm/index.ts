@@ -7,3 +7,4 @@ export type { ExtractFactsOptions, ExtractedFacts, KnownFact, extractFacts, toTr
 export type { findSdk, installedSdk } from './installed-sdk.ts';
 export type { Cost, ModelSource, PricedCall, TokenCounts, TokenRates, hasListPrice, priceCall } from './model-prices.ts';
 export type { modelSource } from './model-source.ts';
+export type { commonFacts, probeServer, ServerFacts, serverRoot } from './server-probe.ts';

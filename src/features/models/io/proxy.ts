@@ -12,6 +12,7 @@ import { createGuardedServer, type GuardOptions } from '../../../runtime/embedde
 import { formatPrometheus, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { createProxyAgent } from '../../../runtime/embedded/proxy/clients.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
+import { commonFacts, probeServer } from '../../../shared/llm/server-probe.ts';
 import { type BudgetedRouting, KvAdmission, type KvOptions } from './kv-admission.ts';
 import { fetchModels, mergeModels, pickModel, toHeaders } from './models.ts';
 import { parseBid, PATHS, parsePrompt } from './prompt.ts';
@@ -173,10 +174,19 @@ class ProxyServer {
     const path = (request.url ?? '').replace(/\?.*$/, '');
     const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
     if (listing !== null) return void this.#listModels(request, response, listing[1]);
+    if (request.method === 'GET' && path === '/props') return void this.#probeServers(request, response);
     if (request.method !== 'POST' || !PATHS.includes(path))
       return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
     if (this.isDraining) return refuse(response, 503, 'the proxy is shutting down');
     void this.#acceptRequest(path, request, response);
+  }
+
+  /** Tells a model agent what holds for all the servers that may get its requests. */
+  async #probeServers({ url = '', headers }: IncomingMessage, response: ServerResponse): Promise<void> {
+    const model = new URLSearchParams(url.slice('/props'.length)).get('model') ?? '';
+    const servers = this.#routing.serving(model, performance.now()).map((i) => this.#options.servers[i]!);
+    const facts = await Promise.all(servers.map(({ href }) => probeServer(href, model, headers.authorization)));
+    response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify({ skein: commonFacts(facts) }));
   }
 
   /** Checks the health and the models of each server, without an API key. */

@@ -284,8 +284,8 @@ export function configuredChecks(flags: readonly string[], file: SkeinFile): Che
 const usdToMicros = (usd: number): number => Math.round(usd * 1_000_000);
 
 /** Returns every agent that `skein.yaml` defines, whether or not a run selects it. */
-export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
-  return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, {}, null));
+export function definedAgents({ agents = {} }: SkeinFile, env: Env = {}): AgentChoice[] {
+  return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, env, null));
 }
 
 /**
@@ -332,6 +332,8 @@ function modelSettings(entry: AgentEntry | undefined, env: Env, flagPrice: Token
     steps: own.steps ?? null,
     tokens: own.tokens ?? null,
     ...(own.context === undefined ? {} : { context: own.context }),
+    ...(own.shell === undefined ? {} : { shell: own.shell }),
+    ...(own.request === undefined ? {} : { request: own.request }),
   };
 }
 

@@ -141,12 +141,17 @@ export const AGENTS = {
         'Maximum number of tokens per attempt. Default: 2000000.',
         Type.Integer({ minimum: 1, maximum: 1_000_000_000 }),
       ),
+      shell: option("Let the model run commands in the checks' sandbox. Needs the full sandbox. Default: false.", Type.Boolean()),
+      request: option(
+        'Further fields of each request, such as `temperature`, `max_tokens` or `reasoning_effort`.',
+        Type.Unsafe<Record<string, unknown>>({ type: 'object' }),
+      ),
       context: option(
         'What the model is sent besides its task.',
         Type.Object(
           {
             map: option(
-              'Size of the repository map in characters, or 0 for none. Default: 24000.',
+              'Size of the repository map in characters, or 0 for none. Default: 24000, or less in a small window.',
               Type.Integer({ minimum: 0, maximum: 1_000_000 }),
             ),
             share: option(
@@ -155,7 +160,7 @@ export const AGENTS = {
             ),
             prune: option('Drop superseded, failed and unused results from the conversation. Default: false.', Type.Boolean()),
             window: option(
-              "The model's context window in tokens. Default: 100000, reduced when the server rejects a request as too long.",
+              "The model's context window in tokens. Default: what the server reports, or else 100000.",
               Type.Integer({ minimum: 1024, maximum: 100_000_000 }),
             ),
             cache: option(

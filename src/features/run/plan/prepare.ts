@@ -34,6 +34,7 @@ import { costNotes } from './cost-notes.ts';
 import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
+import { modelAgentNotes, probeAgent } from './probe-models.ts';
 import { planEvidence } from './plan-evidence.ts';
 import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -71,8 +72,8 @@ export async function prepare(
   const path = userPath(process.env);
   const evidence = await planEvidence(request, path);
   if (!evidence.ok) return evidence;
-  const agents = resolveAgents(withSenior(request), request, path);
-  const reproducers = resolveAgents(evidence.value.reserved, request, path);
+  const agents = await resolveAgents(withSenior(request), request, path);
+  const reproducers = await resolveAgents(evidence.value.reserved, request, path);
   const userAgents = agents.ok && reproducers.ok ? [...agents.value, ...reproducers.value] : [];
   const tasks = await readRemainingTasks(io, checkedOut, request, directory, { agents: userAgents, ...evidence.value.settings });
   if (!tasks.ok) return tasks;
@@ -81,7 +82,7 @@ export async function prepare(
   const { skipped, start } = tasks.value;
   const opened = start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
   const hasTasks = tasks.value.list.length + skipped.length > 0;
-  const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
+  const reviewers = await resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null)
@@ -257,6 +258,7 @@ export async function prepare(
     ...tasks.value.notes,
     ...placed.value.notes,
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
+    ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox.mode)),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
@@ -301,7 +303,11 @@ function withEarlierFailure({ id, text }: work.TaskSpec, failures: ReadonlyMap<s
   return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was rejected: ${failure}`.trim() };
 }
 
-function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, path: string): Outcome<work.AgentSpec[]> {
+async function resolveAgents(
+  choices: readonly AgentChoice[],
+  request: RunRequest,
+  path: string,
+): Promise<Outcome<work.AgentSpec[]>> {
   const agents: work.AgentSpec[] = [];
   for (const choice of choices) {
     const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
@@ -309,8 +315,10 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
     const card = buildAgentCard(choice);
     if (!card.ok) return card;
+    const probed = await probeAgent(answer.agent);
+    if (!probed.ok) return probed;
     agents.push({
-      ...answer.agent,
+      ...probed.value,
       ...scopes,
       ...card.value,
       definition: definitionHash(choice),

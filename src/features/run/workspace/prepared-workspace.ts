@@ -12,7 +12,7 @@ import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/
 import { baseIndexPath, earlierIndexPath, workspaceActivity } from '../../../shared/workspace/index.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
-import { runInCheckout, runPostinstall } from '../checks/io/index.ts';
+import { type Checkout, runInCheckout, runPostinstall } from '../checks/io/index.ts';
 
 const SETUP_MS_MAX = 10 * 60_000;
 /**
@@ -20,6 +20,8 @@ const SETUP_MS_MAX = 10 * 60_000;
  * write.
  */
 const VARIABLES_FILE = 'dependency-variables.json';
+/** Beside it, what a check in the attempt's clone needs to know of its dependencies. */
+const DEPENDENCIES_FILE = 'dependencies.json';
 
 export function preparedWorkspace({
   places,
@@ -59,6 +61,7 @@ export function preparedWorkspace({
       } finally {
         removeAll(temp);
       }
+      await writeFile(join(dirname(tree), DEPENDENCIES_FILE), JSON.stringify({ dependencies }));
       const variables = await withAgentPython(dependencies.env, { clone: tree, source: repository, setup });
       if (Object.keys(variables).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(variables));
     },
@@ -72,4 +75,10 @@ export function preparedWorkspace({
 export async function dependencyVariables(attempt: string): Promise<Record<string, string>> {
   const file = join(attempt, VARIABLES_FILE);
   return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Record<string, string>) : {};
+}
+
+/** Is empty for a workspace that an earlier release has prepared. */
+export async function attemptDependencies(attempt: string): Promise<Pick<Checkout, 'dependencies'>> {
+  const file = join(attempt, DEPENDENCIES_FILE);
+  return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Pick<Checkout, 'dependencies'>) : {};
 }

@@ -36,10 +36,23 @@ export function followProxyVariables(): void {
   followed = { ...env };
   setEnvironmentData('skein.proxy', true);
   Object.assign(env, childProxyVariables(env));
-  void new Headers(); // loads Node's undici, which creates the dispatcher
-  const current = DISPATCHERS.map((key) => Reflect.get(globalThis, key) as Dispatcher | undefined).find(Boolean)!;
+  const current = globalDispatcher();
   // Any other class was chosen by a preloaded module, which then decides about proxies.
   if (['Agent', 'EnvHttpProxyAgent'].includes(current.constructor.name)) routeDispatcher(current);
+}
+
+/** Like `fetch`, which otherwise gives up after five minutes without a byte. */
+export function fetchWithoutTimeouts(input: string | URL | Request, init?: RequestInit): Promise<Response> {
+  const timeouts = { headersTimeout: 0, bodyTimeout: 0 };
+  const dispatcher: Dispatcher = {
+    dispatch: (request, handler) => globalDispatcher().dispatch({ ...request, ...timeouts }, handler),
+  };
+  return fetch(input, { ...init, dispatcher: dispatcher as never });
+}
+
+function globalDispatcher(): Dispatcher {
+  void new Headers(); // loads Node's undici, which creates the dispatcher
+  return DISPATCHERS.map((key) => Reflect.get(globalThis, key) as Dispatcher | undefined).find(Boolean)!;
 }
 
 /** An agent for a client of `node:http` or `node:https`. Undefined unless this thread follows a proxy. */

@@ -1,16 +1,21 @@
 /**
  * The tool-calling loop of Skein's built-in model agent. It sends a request, runs the tool calls in the response, and repeats
- * until the model calls no tool or a limit is reached. It owns the limits and retries. The model, clock and output are injected.
+ * until the model gives its final answer or a limit is reached. It owns the limits and retries. The model, clock and output are injected.
  * A successful result means only that the model stopped; the checks decide whether the task is done.
  *
- *   request ──▶ response with calls ──▶ run them ──▶ request …        no calls ──▶ ended
+ *   request ──▶ response with calls ──▶ run them ──▶ request …        final answer ──▶ ended
+ *    ├─ an empty or cut-off reply, or a call as text: say so, and ask again
  *    └─ 429, 5xx, idle timeout, broken stream: wait (Retry-After, else jitter) and retry a bounded number of times
  */
 import { fullJitter } from '../../../core/structures/index.ts';
 import { type AgentError, classifyProviderError } from '../provider-errors.ts';
 import type { TokenPrice } from './model-config.ts';
-import type { ModelResponse, AskModel, ModelToolCall, ModelMessage, ModelRequest } from './provider.ts';
-import { type ToolExchange, fitHistory, historyChars, prune } from './pruning.ts';
+import type { ModelResponse, AskModel, ModelToolCall, ModelMessage } from './messages.ts';
+import { History } from './history.ts';
+import type { ToolExchange } from './pruning.ts';
+import { findReplyProblem, isOverflow, isUnparsableCall } from './reply-problems.ts';
+import { windowRemedy } from './server-report.ts';
+import type { ServerFacts } from '../../llm/server-probe.ts';
 import { Spending, type UsageTotals } from './spending.ts';
 import type { Tool } from './tools.ts';
 import type { Pricing, ReportedCall } from '../cost/call-tally.ts';
@@ -23,14 +28,15 @@ export interface ConversationLimits {
   readonly price: TokenPrice | null;
   /** How tokens count toward `budget` if there is no `price`. */
   readonly pricing?: Pricing | undefined;
-  /** A stream that sends nothing for this long has timed out. */
+  /** A reply that has begun and then pauses for this long has timed out. */
   readonly idleMs: number;
   /** When the attempt must end, on the clock of the injected `now`. */
   readonly deadline: number;
   /** Whether to drop tool results that have become obsolete from the conversation; see pruning.ts. */
   readonly prunes?: boolean;
-  /** The model's context window in tokens. */
-  readonly window?: number;
+  /** The model's context window in tokens, if it is known. */
+  readonly window?: number | undefined;
+  readonly server?: ServerFacts | undefined;
 }
 
 /** One line of the agent's output, as parsed by `../usage.ts`. */
@@ -67,15 +73,10 @@ export interface ConversationOutcome {
 const TRIES_MAX = 5; // per request; an endpoint that fails five times in a row is considered down
 const WAIT_BASE_MS = 1_000;
 const WAIT_CAP_MS = 30_000;
-const INVALID_STEPS_MAX = 5; // consecutive steps that contain only invalid tool calls
+const INVALID_STEPS_MAX = 5; // consecutive steps with an unusable reply or only invalid tool calls
 const REPEATED_STEPS_MAX = 4; // consecutive steps with identical calls, which would only return the same results
 const INPUT_SHOWN_MAX = 2_000;
-const CHARS_PER_TOKEN = 4;
-/**
- * Matches the "request too large" errors of OpenAI, vLLM, Anthropic, Google, llama.cpp and gateways. OpenAI may use status 429.
- */
-const TOO_LONG =
-  /context[_ ](?:length|window|size)|prompt is too long|input is too long|maximum number of tokens|maximum model length|request too large/i;
+const BAD_REPLY_CHARS_KEPT = 500;
 
 const INSTRUCTIONS =
   'You are a software engineer working alone in one repository. Read the code first, make the smallest change ' +
@@ -91,109 +92,139 @@ export async function runConversation(
   io: ConversationIo,
   prefix = '',
 ): Promise<ConversationOutcome> {
-  let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
-  const exchanges: ToolExchange[] = [];
-  const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
+  const tools = Object.keys(io.tools);
+  const note = (text: string): void => io.say({ type: 'note', text });
+  const history = new History({
+    instructions: INSTRUCTIONS,
+    prefix,
+    task: prompt,
+    toolCount: tools.length,
+    window: limits.window,
+    note,
+  });
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(limits.deadline - io.now()), 2 ** 31 - 1)));
   const spending = new Spending(limits.price, limits.pricing);
   const finishWith = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
-  // The size limit for `messages` in characters: the context window, less the instructions. It is never less than a quarter of
-  // the window (one character per token).
-  let charsMax =
-    limits.window === undefined ? undefined : Math.max(limits.window, limits.window * CHARS_PER_TOKEN - instructions.length);
-  /**
-   * Shortens a request that the endpoint rejected as too long. Each call drops the first of these that is left: old tool results,
-   * `prefix`, or the latest tool results. Returns false if nothing is left to drop.
-   */
-  const shorten = (): boolean => {
-    const rejectedChars = historyChars(messages);
-    // Set aside the latest results, which the model has not seen yet, so that they are dropped last.
-    const latest = messages.splice(
-      Math.max(
-        1,
-        messages.findLastIndex(({ role }) => role === 'assistant'),
-      ),
-    );
-    let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
-    messages.push(...latest);
-    // If no old result was left, drop `prefix` from the instructions. Otherwise keep later requests below the rejected size.
-    if (dropped === 0) {
-      dropped = instructions.length - INSTRUCTIONS.length;
-      instructions = INSTRUCTIONS;
-    } else charsMax = rejectedChars - 1;
-    dropped ||= fitHistory(messages, rejectedChars - 1)?.chars ?? 0;
-    if (dropped > 0) io.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
-    return dropped > 0;
-  };
+
   let invalidSteps = 0;
   let repeats = 0;
   let previousCalls = '';
   for (let step = 0; step < limits.stepsMax; step++) {
-    for (const pruned of [limits.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages, charsMax)])
-      if (pruned !== null)
-        io.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
-    // oxlint-disable-next-line no-await-in-loop -- a conversation
-    let answer = await askWithRetries({ instructions, messages, signal }, limits, io, spending);
-    // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
-    while (isTooLong(answer) && shorten())
-      answer = await askWithRetries({ instructions, messages, signal }, limits, io, spending);
+    history.fit(limits.prunes === true ? step : null);
+    const answer = await askWithRetries(history, signal, limits, io, spending);
     io.say({ type: 'usage', ...spending.totals(), call: answer.ok ? answer.tokens : null });
-    if (!answer.ok && isTooLong(answer))
-      return finishWith(false, `the task does not fit the model's context window: ${answer.what}`);
-    if (!answer.ok && answer.status !== undefined)
-      return finishWith(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
-    if (!answer.ok) return finishWith(false, answer.what, { isOwn: true, ...(!answer.begun && { isUnreachable: true }) });
-    messages.push(...answer.messages);
-    if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
-    if (answer.finish === 'length') return finishWith(false, "the model's answer was cut off at its output limit");
-    if (answer.finish === 'content-filter') return finishWith(false, 'the endpoint withheld the answer (content filter)');
-    if (answer.calls.length === 0) return finishWith(true, 'the model finished without another tool call');
-    const currentCalls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
-    repeats = currentCalls === previousCalls ? repeats + 1 : 1;
-    previousCalls = currentCalls;
-    if (repeats >= REPEATED_STEPS_MAX)
-      return finishWith(
-        false,
-        `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`,
-      );
-    // oxlint-disable-next-line no-await-in-loop -- as above
-    const problems = await runToolCalls(answer.calls, messages, io, (exchange) => exchanges.push({ ...exchange, step }));
-    invalidSteps = problems.length === answer.calls.length ? invalidSteps + 1 : 0;
-    if (invalidSteps >= INVALID_STEPS_MAX)
-      return finishWith(
-        false,
-        `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${problems.at(-1)}`,
-      );
+    if (answer.ok && answer.finish === 'content-filter')
+      return finishWith(false, 'the endpoint withheld the answer (content filter)');
+
+    const problem = findReplyProblem(answer, tools);
+    if (problem !== null) {
+      invalidSteps += 1;
+      if (invalidSteps >= INVALID_STEPS_MAX) {
+        return finishWith(false, `the model gave no usable reply ${INVALID_STEPS_MAX} times in a row; the last: ${problem}`);
+      }
+      note(`asking again, because ${problem}`);
+      correct(history, answer, problem);
+    } else if (answer.ok) {
+      history.messages.push(...answer.messages);
+      if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
+      if (answer.calls.length === 0) return finishWith(true, 'the model finished without another tool call');
+
+      const calls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
+      repeats = calls === previousCalls ? repeats + 1 : 1;
+      previousCalls = calls;
+      if (repeats >= REPEATED_STEPS_MAX) {
+        return finishWith(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${calls.slice(0, 200)}`);
+      }
+
+      const errors = await runToolCalls(answer.calls, history.messages, io, (call) => history.exchanges.push({ ...call, step }));
+      invalidSteps = errors.length === answer.calls.length ? invalidSteps + 1 : 0;
+      if (invalidSteps >= INVALID_STEPS_MAX) {
+        return finishWith(
+          false,
+          `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${errors.at(-1)}`,
+        );
+      }
+    } else {
+      return finishWith(false, ...describeFailure(answer, limits.server));
+    }
+
     const { knownCost: known, tokens } = spending;
-    if (limits.budget !== null && known >= limits.budget)
+    if (limits.budget !== null && known >= limits.budget) {
       return finishWith(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
+    }
     if (tokens >= limits.tokensMax) return finishWith(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
   }
   return finishWith(false, `it did not finish within ${limits.stepsMax} steps`);
 }
 
-function isTooLong(answer: ModelResponse): boolean {
-  return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
+/** Keeps only the start of the reply's text, because providers reject empty messages and calls without a result. */
+function correct(history: History, answer: ModelResponse, problem: string): void {
+  if (answer.ok && answer.finish === 'window') history.shorten();
+  const start = answer.ok ? answer.text.trim().slice(0, BAD_REPLY_CHARS_KEPT) : '';
+  history.messages.push(
+    { role: 'assistant', content: Buffer.from(start).toString() || '...' },
+    { role: 'user', content: `Nothing was run: ${problem}. Call a tool, or give your final answer if the task is done.` },
+  );
+}
+
+function describeFailure(answer: ModelResponse & { ok: false }, server: ServerFacts | undefined): [why: string, EndDetails] {
+  const { what, status, retryAfterMs, begun } = answer;
+  if (isOverflow(answer)) {
+    return [
+      `the task does not fit the model's context window: ${what}${server ? `; ${windowRemedy(server)}` : ''}`,
+      { isOwn: true },
+    ];
+  }
+  return [what, status === undefined ? { isOwn: true, ...(!begun && { isUnreachable: true }) } : { status, retryAfterMs }];
+}
+
+/** Ollama reports no overflow, but drops the oldest message, which is the task. So its requests and replies must fit beforehand. */
+async function askOnce(
+  history: History,
+  signal: AbortSignal,
+  limits: ConversationLimits,
+  io: ConversationIo,
+): Promise<ModelResponse> {
+  const { window = Infinity, server, idleMs } = limits;
+  const { instructions, messages, tokens } = history;
+  const outputTokensMax = server?.kind === 'Ollama' && window < Infinity ? window - tokens : undefined;
+  if (outputTokensMax !== undefined && outputTokensMax < window / 8) {
+    const what = `the request has about ${tokens} tokens, and the context size is ${window}`;
+    return { ok: false, what, retryable: false, retryAfterMs: null, begun: false };
+  }
+
+  const answer = await io.ask({ instructions, messages, signal, tools: io.tools, idleMs, outputTokensMax });
+  if (!answer.ok || answer.tokens === null) return answer;
+  const { input, output } = answer.tokens;
+  history.calibrate(input);
+  const hasFilledWindow = answer.finish === 'length' && output >= (outputTokensMax ?? window - input - 1);
+  return hasFilledWindow ? { ...answer, finish: 'window' } : answer;
 }
 
 /**
- * Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. A request that is too long or exceeds
- * the provider's quota or usage limit is not retried.
+ * Sends a request, shortens it for as long as it is too long, and retries transient failures up to `TRIES_MAX` tries or the
+ * deadline. A request that exceeds the provider's quota or usage limit is not retried.
  */
 async function askWithRetries(
-  request: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
+  history: History,
+  signal: AbortSignal,
   limits: ConversationLimits,
   io: ConversationIo,
   spending: Spending,
 ): Promise<ModelResponse> {
   for (let tries = 1; ; tries++) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another
-    const answer = await io.ask({ ...request, tools: io.tools, idleMs: limits.idleMs });
-    spending.add(answer);
-    if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
+    let answer: ModelResponse;
+    do {
+      answer = await askOnce(history, signal, limits, io);
+      spending.add(answer);
+    } while (isOverflow(answer) && history.shorten());
+    if (answer.ok || !answer.retryable || isUnparsableCall(answer)) return answer;
+    // The slots of llama.cpp share its cache, so the request may fit later.
+    if (isOverflow(answer) && limits.server?.kind !== 'llama.cpp') return answer;
+
     const { what: message, status = null, retryAfterMs } = answer;
     const refusal = status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
     if (refusal === 'quota' || refusal === 'usage-limit') return answer;
@@ -238,8 +269,8 @@ async function runToolCalls(
       problems.push(`${tool}: ${result.text}`.slice(0, 500));
     io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
     if (answeredCallIds.has(id)) continue;
-    const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: result.text };
-    record({ at: messages.length, tool, input, ok: result.ok });
+    const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: Buffer.from(result.text).toString() }; // a cut may have split a surrogate pair
+    record({ at: messages.length, tool, input, ok: result.ok, isPartial: / with from: .*\]$/m.test(result.text) });
     messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });
   }
   return problems;

@@ -1,5 +1,5 @@
 /**
- * Entry point of Skein's built-in model agent. The runtime starts it in the attempt's clone like any other agent, so the sandbox,
+ * Entry point of Skein's built-in model agent. The runtime starts it like any other agent, so the sandbox,
  * limits and ledger apply. The model configuration is in the arguments. The prompt, API key and limits arrive on stdin, because
  * child processes and process listings can expose the environment. It prints NDJSON with the key redacted. It exits with 0 if the
  * model finished on its own, and otherwise with 1 and a message on stderr.
@@ -7,10 +7,13 @@
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { followProxyVariables } from '../../../runtime/embedded/proxy/clients.ts';
-import { resolveContextSettings, parseModelArgv } from './model-config.ts';
+import { type Model, resolveContextSettings, parseModelArgv } from './model-config.ts';
 import { runConversation, type ModelAgentEvent } from './conversation.ts';
 import { connectModel, formatModelError } from './provider.ts';
-import { createModelTools } from './tools.ts';
+import { withServerFacts } from './server-report.ts';
+import { type Seat, SlotCache } from './slot-cache.ts';
+import { type Command, createModelTools, type ToolOutput } from './tools.ts';
+import { callControl } from '../../../runtime/embedded/control/host-file.ts';
 import type { Pricing } from '../cost/call-tally.ts';
 
 /** The job that the program reads from stdin, as JSON. */
@@ -26,20 +29,18 @@ export interface ModelJob {
   readonly pricing?: Pricing;
   /** Time limit for the whole attempt. */
   readonly timeoutMs: number;
-  /**
-   * The task's own check commands, which the model can run with the `check` tool. They execute code that the model wrote, so the
-   * list is empty unless the agent runs in the full sandbox.
-   */
-  readonly checks: readonly string[];
-  /** Whether the model gets the `check` tool even if `checks` is empty. */
-  readonly offersCheck: boolean;
+  /** The checks that the prompt lists. */
+  readonly checks: readonly Command[];
+  /** Where the run accepts commands. They execute code that the model wrote, so it exists only in the full sandbox. */
+  readonly commandSocket?: string | undefined;
+  readonly seat?: Seat;
   /** Sent with every request to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The user's repository, where the AI SDK is resolved if it is not installed beside Skein. */
   readonly project: string;
 }
 
-const IDLE_MS = 120_000; // reasoning models can take a minute to send their first token
+const IDLE_MS = 120_000;
 const GRACE_MS = 2_000; // time to report the timeout before the runtime kills the process
 const KEY_LENGTH_MIN = 8; // a shorter key is not redacted, because it could match ordinary text
 
@@ -57,30 +58,53 @@ followProxyVariables();
 
 /** Runs the attempt. Returns an error message, or '' on success. */
 async function runAttempt(): Promise<string> {
-  const model = parseModelArgv(['model', ...process.argv.slice(2)]);
-  if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
-  const { stepsMax, tokensMax, price } = model;
-  const { prune, window } = resolveContextSettings(model);
+  const planned = parseModelArgv(['model', ...process.argv.slice(2)]);
+  if (planned === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
   const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
+
+  // The server may have been restarted with other settings since the run was planned.
+  const model = await withServerFacts(planned, job.key);
+  const { stepsMax, tokensMax, price, server } = model;
+  const { prune: prunes, window } = resolveContextSettings(model);
   const askModel = await connectModel(model, job.key, job.project, {
     headers: job.headers ?? {},
+    slots: slotCache(model),
     onRejected: (why) => printEvent({ type: 'note', text: why }),
   });
-  const env = Object.fromEntries(Object.entries(process.env).filter((pair): pair is [string, string] => pair[1] !== undefined));
+
+  const { checks, commandSocket, pricing, budget } = job;
   const tools = createModelTools({
-    root: process.cwd(),
-    checks: job.checks,
-    offersCheck: job.offersCheck,
-    env,
-    signal: AbortSignal.timeout(job.timeoutMs),
+    root: process.env['SKEIN_WORKSPACE'] ?? process.cwd(),
+    checks,
+    runCommand: commandSocket === undefined ? undefined : (command) => sendCommand(commandSocket, command),
+    hasShell: model.shell,
+    window,
+    env: process.env,
   });
+
+  // A local server also pauses within a reply: for the prefill of another request, or until a tool call is complete.
+  const idleMs = server === undefined ? IDLE_MS : job.timeoutMs;
   const outcome = await runConversation(
     job.prompt,
-    { stepsMax, tokensMax, price, pricing: job.pricing, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
+    { stepsMax, tokensMax, price, pricing, budget, idleMs, deadline, prunes, window, server },
     { ask: askModel, tools, say: printEvent, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );
   return outcome.ok ? '' : outcome.why;
+}
+
+function slotCache({ baseUrl, name, server, context }: Model): SlotCache | undefined {
+  const { seat, key, prefix } = job;
+  const sharesPrefix = prefix !== '' && context?.cache !== 'none';
+  if (!sharesPrefix || baseUrl === null || server?.slots === undefined || seat === undefined) return undefined;
+  const headers = { ...job.headers, ...(key && { authorization: `Bearer ${key}` }) };
+  return new SlotCache({ baseUrl, model: name, slots: server.slots, headers }, seat);
+}
+
+async function sendCommand(socket: string, command: Command): Promise<ToolOutput> {
+  const answer = await callControl(socket, { verb: 'run', command }, job.timeoutMs);
+  if (typeof answer === 'string') return { ok: false, text: `the run ${answer}` };
+  return answer.ok ? (answer['output'] as ToolOutput) : { ok: false, text: answer.detail };
 }
 
 const problem = await runAttempt().catch((error: unknown) => formatModelError(error));

@@ -8,6 +8,7 @@ import { createRequire, findPackageJSON } from 'node:module';
 import { basename, dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../core/contracts/index.ts';
+import type { ServerFacts } from '../../llm/server-probe.ts';
 
 /** Prices in micro-USD per million tokens. */
 export interface TokenPrice {
@@ -36,8 +37,8 @@ export interface ContextSettings {
   readonly prune: boolean;
   /** Which provider's fields for prompt caching to send. */
   readonly cache: CacheStyle;
-  /** The model's context window in tokens. */
-  readonly window: number;
+  /** The model's context window in tokens, if it is known. */
+  readonly window: number | undefined;
 }
 
 /** The user's settings for a model agent. A null field selects the default. */
@@ -48,9 +49,13 @@ export interface ModelOptions {
   readonly steps: number | null;
   readonly tokens: number | null;
   readonly context?: Partial<ContextSettings>;
+  /** Whether the model gets the `shell` tool in the full sandbox. */
+  readonly shell?: boolean;
+  /** Further fields of each request, such as `temperature`. */
+  readonly request?: Readonly<Record<string, unknown>>;
 }
 
-export interface Model {
+export interface Model extends Pick<ModelOptions, 'context' | 'shell' | 'request'> {
   readonly provider: string;
   readonly name: string;
   /** The endpoint, or null for the provider package's default. */
@@ -62,8 +67,7 @@ export interface Model {
   /** Maximum input plus output tokens per attempt. */
   readonly tokensMax: number;
   readonly price: TokenPrice | null;
-  /** Overrides of the default context settings. */
-  readonly context?: Partial<ContextSettings>;
+  readonly server?: ServerFacts;
 }
 
 export const DEFAULT_MODEL_OPTIONS: ModelOptions = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
@@ -74,7 +78,11 @@ const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on
 const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
 // The default size of the repository map equals the size limit of one tool result.
-const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
+const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: undefined };
+const FIXED_TOKENS = 2_048; // the instructions, the tools and a reply
+/** The agent's own fields of a request. */
+const RESERVED_FIELDS = ['model', 'messages', 'tools', 'stream', 'stream_options', 'response_format'];
+const REQUEST_CHARS_MAX = 32_768; // the limit of one argument of an agent
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
 const KEY_VARIABLES: Readonly<Record<string, string>> = {
@@ -128,6 +136,13 @@ export function chooseModel(
   if (provider === OPENAI_COMPATIBLE && url === null)
     return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
 
+  const { request = {} } = options;
+  const reserved = RESERVED_FIELDS.find((field) => field in request);
+  if (reserved !== undefined)
+    return unknown(`the agent itself sets the field ${reserved}`, 'remove it from request: in skein.yaml');
+  if (JSON.stringify(request).length > REQUEST_CHARS_MAX)
+    return unknown(`request: exceeds ${REQUEST_CHARS_MAX} characters`, 'shorten it');
+
   const absent = [SDK.name, providerPackageName(provider)].filter((each) => findPackage(each, from.cwd) === null);
   const install = `npm install ai@${SDK.major} ${providerPackageName(provider)}`;
   if (absent.length > 0) return missing(`${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`, install);
@@ -153,21 +168,26 @@ export function chooseModel(
       tokensMax: options.tokens ?? DEFAULT_TOKENS_MAX,
       price: options.price,
       ...(options.context === undefined ? {} : { context: options.context }),
+      ...(options.shell === true && { shell: true }),
+      ...(options.request && { request }),
     },
   };
 }
 
-export function resolveContextSettings({ context = {} }: Pick<Model, 'context'>): ContextSettings {
+export function resolveContextSettings({ context = {}, server }: Pick<Model, 'context' | 'server'>): ContextSettings {
   const {
     share = DEFAULT_CONTEXT.share,
     prune = DEFAULT_CONTEXT.prune,
     cache = DEFAULT_CONTEXT.cache,
-    window = DEFAULT_CONTEXT.window,
+    window = server?.window,
   } = context;
   // `map` is in characters and `window` in tokens. At about four characters per token, this caps the default map at a quarter of
   // the window.
-  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, window), share, prune, cache, window };
+  const room = context.window ?? Math.max(0, (window ?? Infinity) - FIXED_TOKENS);
+  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, room), share, prune, cache, window };
 }
+
+const JSON_FLAGS = ['context', 'shell', 'request', 'server'] as const;
 
 /** Encodes a model configuration as the `argv` of an agent spec. */
 export function modelToArgv(model: Model): string[] {
@@ -183,7 +203,7 @@ export function modelToArgv(model: Model): string[] {
     ...(model.price === null ? [] : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
     ...(model.price?.cacheRead === undefined ? [] : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
     ...(model.price?.cacheWrite === undefined ? [] : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
-    ...(model.context === undefined ? [] : ['--context', JSON.stringify(model.context)]),
+    ...JSON_FLAGS.flatMap((name) => (model[name] === undefined ? [] : [`--${name}`, JSON.stringify(model[name])])),
   ];
 }
 
@@ -199,7 +219,9 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
   const [input, output] = (option('--price') ?? '').split('/').map(micros);
   const read = option('--cache-read-price');
   const write = option('--cache-write-price');
-  const context = option('--context');
+  const settings = JSON_FLAGS.map((flag) => [flag, JSON.parse(option(`--${flag}`) ?? 'null')]).filter(
+    ([, value]) => value !== null,
+  );
   const cachePrices = {
     ...(read === null ? {} : { cacheRead: micros(read) }),
     ...(write === null ? {} : { cacheWrite: micros(write) }),
@@ -212,7 +234,7 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
     stepsMax: Number(option('--steps')),
     tokensMax: Number(option('--tokens')),
     price: output === undefined ? null : { input: input!, output, ...cachePrices },
-    ...(context === null ? {} : { context: JSON.parse(context) as Partial<ContextSettings> }),
+    ...(Object.fromEntries(settings) as Pick<Model, (typeof JSON_FLAGS)[number]>),
   };
 }
 

@@ -1,75 +1,26 @@
 /**
  * Loads the AI SDK and one provider package, from Skein's installation or the user's project, and wraps them in a function that
  * sends one request and collects the streamed response with its tool calls. It runs no tools, and repeats a request only to omit
- * caching fields that the endpoint rejected. Failures are returned as values that indicate whether a retry may help.
+ * caching fields or tools that the endpoint rejected. Failures are returned as values that indicate whether a retry may help.
  */
 import { pathToFileURL } from 'node:url';
-import type { JSONSchema7, LanguageModel, LanguageModelUsage, ModelMessage, streamText as StreamText, ToolSet } from 'ai';
+import type { JSONSchema7, LanguageModel, LanguageModelUsage, streamText as StreamText, ToolSet } from 'ai';
 import { OPENAI_COMPATIBLE, findPackage, type Model, providerPackageName } from './model-config.ts';
 import { type CacheHints, selectCacheHints, type Prompt, withCacheFields, withCacheOptions } from './prompt-cache.ts';
+import { isOverflow, refusesTools } from './reply-problems.ts';
+import { fromSchemaResponse, toSchemaRequest } from './schema-calls.ts';
+import type { SlotCache } from './slot-cache.ts';
+import { fetchWithoutTimeouts } from '../../../runtime/embedded/proxy/clients.ts';
+import type { AskModel, ModelRequest, ModelResponse, ModelToolCall, TokenCounts } from './messages.ts';
 import type { Tool } from './tools.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-
-export type { ModelMessage } from 'ai';
-
-export interface ModelToolCall {
-  readonly id: string;
-  readonly tool: string;
-  readonly input: unknown;
-  /** The validation error that the SDK has already reported to the model, or null if the call is valid. */
-  readonly wrong: string | null;
-}
-
-export interface TokenCounts {
-  /** All input tokens, including those read from or written to a cache. */
-  readonly input: number;
-  readonly output: number;
-  readonly cacheRead?: number;
-  readonly cacheWrite?: number;
-}
-
-export type ModelResponse =
-  | {
-      readonly ok: true;
-      readonly text: string;
-      readonly calls: readonly ModelToolCall[];
-      /** The finish reason: `stop`, `tool-calls`, `length` or `content-filter`. */
-      readonly finish: string;
-      readonly messages: readonly ModelMessage[];
-      /** Null if the endpoint reported no usage. */
-      readonly tokens: TokenCounts | null;
-    }
-  | {
-      readonly ok: false;
-      readonly what: string;
-      readonly retryable: boolean;
-      /** The HTTP status, if the endpoint rejected the request. */
-      readonly status?: number;
-      /** The retry delay that the endpoint requested. */
-      readonly retryAfterMs: number | null;
-      /**
-       * Whether generation may have started and incurred unreported cost. False if the endpoint rejected the request or was
-       * unreachable.
-       */
-      readonly begun: boolean;
-    };
-
-export interface ModelRequest {
-  readonly instructions: string;
-  readonly messages: readonly ModelMessage[];
-  readonly tools: Readonly<Record<string, Tool>>;
-  /** The request times out if the stream sends nothing for this long. */
-  readonly idleMs: number;
-  readonly signal: AbortSignal;
-}
-
-export type AskModel = (request: ModelRequest) => Promise<ModelResponse>;
 
 /** Options for a connection that serves a whole attempt, as opposed to a single question. */
 export interface AttemptOptions {
   /** Sent only to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Called when the endpoint rejected the caching fields and then accepted the request without them. */
+  readonly slots?: SlotCache | undefined;
+  /** Called when the endpoint has rejected the caching fields or the tools, which later requests omit. */
   readonly onRejected: (why: string) => void;
 }
 
@@ -80,6 +31,12 @@ interface Sdk {
 
 const RESPONSE_CHARS_MAX = 2_000_000; // per response, including tool arguments; above any current model's output limit
 const DETAIL_MAX = 500;
+/** The reasons of Anthropic and Gemini that the SDK, or a gateway, does not tell apart from others. */
+const FINISH_REASONS = new Map<string | undefined, string>([
+  ['model_context_window_exceeded', 'window'],
+  ['MALFORMED_FUNCTION_CALL', 'error'],
+  ['malformed_function_call', 'error'],
+]);
 
 /**
  * Returns a function that sends requests to `model`, with `key` as the API key. Packages not installed beside Skein are resolved
@@ -88,7 +45,7 @@ const DETAIL_MAX = 500;
 export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<AskModel> {
   let cacheHints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
   const isCompatible = model.provider === OPENAI_COMPATIBLE;
-  const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => withCacheFields(cacheHints, body);
+  let usesSchema = model.server?.hasTools === false;
   const load = async (name: string): Promise<Record<string, unknown>> => {
     const found = findPackage(name, project);
     if (found === null) throw new Error(`${name} is not installed: npm install ${name}`);
@@ -98,27 +55,73 @@ export async function connectModel(model: Model, key: string, project: string, a
   const name = providerPackageName(model.provider);
   const create = findProviderFactory(await load(name), model.provider);
   if (create === null) throw new Error(`${name} has no create function that fits its name`);
-  const provider = create({
-    ...(key === '' ? {} : { apiKey: key }),
-    ...(model.baseUrl === null ? {} : { baseURL: model.baseUrl }),
-    ...(isCompatible ? { name: OPENAI_COMPATIBLE, includeUsage: true, transformRequestBody, headers: attempt?.headers } : {}),
-  });
-  const languageModel = provider(model.name);
-  const askOnce: AskModel = (request) => {
-    // An `openai-compatible` endpoint gets its caching fields from `transformRequestBody` instead.
-    const prompt = withCacheOptions(isCompatible ? 'none' : cacheHints, model, request.instructions, [...request.messages]);
-    return streamResponse(sdk, languageModel, request, prompt);
+
+  const send = (request: ModelRequest, hints: CacheHints, fields: object): Promise<ModelResponse> => {
+    const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => ({
+      ...withCacheFields(hints, model.server?.kind === 'Ollama' ? withOllamaReasoning(body) : body),
+      max_tokens: request.outputTokensMax,
+      ...fields,
+      ...model.request,
+    });
+    const provider = create({
+      fetch: fetchWithoutTimeouts,
+      ...(key === '' ? {} : { apiKey: key }),
+      ...(model.baseUrl === null ? {} : { baseURL: model.baseUrl }),
+      ...(isCompatible ? { name: OPENAI_COMPATIBLE, includeUsage: true, transformRequestBody, headers: attempt?.headers } : {}),
+    });
+    // An `openai-compatible` endpoint gets its fields from `transformRequestBody` instead.
+    const prompt = withCacheOptions(isCompatible ? 'none' : hints, model, request.instructions, [...request.messages]);
+    return streamResponse(sdk, provider(model.name), request, isCompatible ? prompt : withCallSettings(prompt, model));
   };
+
+  const askOnce = async (request: ModelRequest, hints: CacheHints): Promise<ModelResponse> => {
+    const slot = await attempt?.slots?.before(request.signal);
+    const constrained = usesSchema ? toSchemaRequest(request) : null;
+    const answer = await send(constrained?.request ?? request, hints, { ...slot, ...constrained?.fields });
+    if (answer.ok && answer.tokens !== null) await attempt?.slots?.after(answer.tokens, request.signal);
+    return constrained === null ? answer : fromSchemaResponse(answer);
+  };
+
   return async (request) => {
-    const answer = await askOnce(request);
-    if (answer.ok || cacheHints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
-    // The endpoint may have rejected the caching fields. Repeat the request without them, and omit them from now on.
-    cacheHints = 'none';
-    const answerWithoutCaching = await askOnce(request);
-    if (answerWithoutCaching.ok)
-      attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
-    return answerWithoutCaching;
+    const answer = await askOnce(request, cacheHints);
+    if (answer.ok || attempt === undefined) return answer;
+    if (isCompatible && !usesSchema && refusesTools(answer)) {
+      usesSchema = true;
+      attempt.onRejected(`continuing with tool calls through JSON-schema output, because ${answer.what}`);
+      return await askOnce(request, cacheHints);
+    }
+
+    const mayRejectCaching = cacheHints !== 'none' && (answer.status === 400 || answer.status === 422) && !isOverflow(answer);
+    if (!mayRejectCaching) return answer;
+    const withoutCaching = await askOnce(request, 'none');
+    if (withoutCaching.ok) {
+      cacheHints = 'none';
+      attempt.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
+    }
+    return withoutCaching;
   };
+}
+
+/** Ollama reads the reasoning of earlier replies under another name than other servers. */
+function withOllamaReasoning(body: Record<string, unknown>): Record<string, unknown> {
+  const messages = body.messages as readonly Record<string, unknown>[];
+  return { ...body, messages: messages.map(({ reasoning_content: reasoning, ...message }) => ({ ...message, reasoning })) };
+}
+
+/** Gives the user's common request fields the SDK's names. The others are options of the provider's package. */
+function withCallSettings(prompt: Prompt, { provider, request }: Model): Prompt {
+  if (request === undefined) return prompt;
+  const {
+    temperature,
+    seed,
+    top_p: topP,
+    top_k: topK,
+    max_tokens: maxOutputTokens,
+    reasoning_effort: reasoning,
+    ...own
+  } = request;
+  const providerOptions = { ...prompt.providerOptions, [provider]: { ...prompt.providerOptions?.[provider], ...own } };
+  return { ...prompt, temperature, seed, topP, topK, maxOutputTokens, reasoning, providerOptions } as Prompt;
 }
 
 type Factory = (settings: Record<string, unknown>) => (model: string) => LanguageModel;
@@ -133,7 +136,7 @@ function findProviderFactory(module: Record<string, unknown>, provider: string):
 
 async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequest, prompt: Prompt): Promise<ModelResponse> {
   const idle = new AbortController();
-  let timer = setTimeout(() => idle.abort(), request.idleMs);
+  let timer: NodeJS.Timeout | undefined;
   let failure: unknown = null;
   let size = 0;
   let tokens: TokenCounts | null = null;
@@ -150,11 +153,11 @@ async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequ
       onError: ({ error }) => void (failure ??= error),
     });
     for await (const part of result.stream) {
-      clearTimeout(timer);
-      timer = setTimeout(() => idle.abort(), request.idleMs);
       if (part.type === 'error') failure ??= part.error;
       if (part.type === 'text-delta' || part.type === 'reasoning-delta') size += part.text.length;
       if (part.type === 'tool-input-delta') size += part.delta.length;
+      clearTimeout(timer);
+      if (size > 0) timer = setTimeout(() => idle.abort(), request.idleMs);
       if (size > RESPONSE_CHARS_MAX)
         return failed(`the model's answer exceeded ${RESPONSE_CHARS_MAX} characters`, { retryable: false });
       if (part.type === 'tool-call')
@@ -165,12 +168,13 @@ async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequ
           wrong: part.invalid === true ? formatModelError(part.error) : null,
         });
       if (part.type === 'finish-step') {
-        finish = part.finishReason;
+        finish = FINISH_REASONS.get(part.rawFinishReason) ?? part.finishReason;
         tokens = extractTokenCounts(part.usage) ?? tokens;
       }
     }
     if (failure !== null) throw failure;
-    return { ok: true, text: await result.text, calls, finish, messages: await result.responseMessages, tokens };
+    const [text, reasoning, messages] = await Promise.all([result.text, result.reasoningText, result.responseMessages]);
+    return { ok: true, text, reasoning, calls, finish, messages, tokens };
   } catch (error) {
     if (request.signal.aborted) return failed('the attempt reached its time limit', { retryable: false });
     if (idle.signal.aborted) return failed(`the endpoint sent nothing for ${request.idleMs / 1000} s`, { retryable: true });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ModelMessage } from './provider.ts';
+import type { ModelMessage } from './messages.ts';
 import { type ToolExchange, EXPIRY_STEPS, prune } from './pruning.ts';
 
 type Step = readonly [tool: string, input: object, ok?: boolean, chars?: number];

@@ -4,8 +4,8 @@
  * dropped rarely and in large batches. A "step" is one response of the model with its tool calls. Does no I/O.
  */
 import { posix } from 'node:path';
-import type { ModelMessage } from './provider.ts';
-import { LINES_MAX } from './tools.ts';
+import type { ModelMessage } from './messages.ts';
+import { LINES_MAX } from './file-views.ts';
 
 /** A completed tool call. `at` is the index of its result in the conversation. */
 export interface ToolExchange {
@@ -14,6 +14,8 @@ export interface ToolExchange {
   readonly tool: string;
   readonly input: unknown;
   readonly ok: boolean;
+  /** Whether a `read` ended before the lines that it asked for. */
+  readonly isPartial?: boolean;
 }
 
 export interface Pruned {
@@ -118,7 +120,7 @@ function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'write' || later.tool === 'remove') return true;
   const was = lineRange(earlier);
   const now = lineRange(later);
-  return later.tool === 'read' && now.from <= was.from && now.to >= was.to;
+  return later.tool === 'read' && later.isPartial !== true && now.from <= was.from && now.to >= was.to;
 }
 
 function targetPath({ input }: ToolExchange): string | null {

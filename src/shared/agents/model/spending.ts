@@ -4,7 +4,7 @@
  */
 import { CallTally, type Pricing, storedOwnPrice } from '../cost/call-tally.ts';
 import type { TokenPrice } from './model-config.ts';
-import type { ModelResponse } from './provider.ts';
+import type { ModelResponse } from './messages.ts';
 
 /** Totals so far, or null if unknown. */
 export interface UsageTotals {

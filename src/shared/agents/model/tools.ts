@@ -1,14 +1,15 @@
 /**
- * The tools of Skein's built-in model agent: list, read, search, edit, write and remove files in one directory, and run the
- * task's checks. Paths cannot leave the directory or enter `.git`, even through symbolic links, except to read the attempt's
- * attachments. The model cannot run commands of its own. Results are size-limited text. Errors are returned as results so that the model can correct its call.
+ * The tools of Skein's built-in model agent: list, read, search, edit, write and remove files in one directory, read the attempt's
+ * attachments, and run commands. Results are size-limited text. Errors are returned as results so that the model can correct its call.
  */
-import { execFile } from 'node:child_process';
-import { lstatSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { mkdirSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { dirname, relative, resolve } from 'node:path';
 import { type Static, type TObject, Type } from 'typebox';
-import { Check, Errors } from 'typebox/value';
 import { callMemoryTool, MEMORY_TOOLS } from '../memory/tools.ts';
+import { LINES_MAX, Search, showLines } from './file-views.ts';
+import { FILE_BYTES_MAX, formatToolError, readTextFile, resolveInside, tryReadTextFile, walk, writeTextFile } from './files.ts';
+import { replaceText, splitLines, withLineEndings } from './text-edit.ts';
+import { parseArguments } from './tool-arguments.ts';
 
 export interface ToolOutput {
   readonly ok: boolean;
@@ -22,160 +23,197 @@ export interface Tool {
   run(input: unknown): ToolOutput | Promise<ToolOutput>;
 }
 
+export interface Command {
+  readonly command: string;
+  /** Relative to the root. */
+  readonly directory: string;
+  /** Default: until the attempt ends. */
+  readonly timeoutMs?: number;
+}
+
 export interface ToolContext {
   /** The root of the attempt's clone. */
   readonly root: string;
-  /** The task's check commands. The caller passes none unless a sandbox stops them from writing outside the clone. */
-  readonly checks: readonly string[];
-  /** Offers the `check` tool even if `checks` is empty, so that all tasks of a run have the same tools. */
-  readonly offersCheck?: boolean;
-  readonly env: Readonly<Record<string, string>>;
-  readonly signal: AbortSignal;
+  readonly checks: readonly Command[];
+  /** Runs a command in the checks' sandbox. Without it, there is neither `check` nor `shell`. */
+  readonly runCommand?: ((command: Command) => Promise<ToolOutput>) | undefined;
+  readonly hasShell?: boolean | undefined;
+  /** The model's context window in tokens. A result has at most half as many characters. */
+  readonly window?: number | undefined;
+  readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-const RESULT_CHARS_MAX = 24_000; // about 6,000 tokens, so several results fit in any model's context
-export const LINES_MAX = 400;
-const LINE_CHARS_MAX = 500;
+type Tools = Readonly<Record<string, Tool>>;
+
+const RESULT_CHARS_MAX = 24_000; // about 6,000 tokens
 const ENTRIES_MAX = 500;
-const MATCHES_MAX = 100;
 const SEARCHED_MAX = 20_000; // files per search
-const FILE_BYTES_MAX = 1024 * 1024; // larger files are assumed to be data rather than source
-const CHECK_MS_MAX = 10 * 60_000;
-const SKIPPED_NAMES = new Set(['.git', 'node_modules']);
+const SHELL_SECONDS = 120;
 
-const noExtraProperties = { additionalProperties: false } as const;
+const closed = { additionalProperties: false } as const;
 const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the repository root' });
-const Line = Type.Integer({ minimum: 1, maximum: 10_000_000 });
-const Text = Type.String({ maxLength: FILE_BYTES_MAX });
+const Position = Type.Optional(Type.Integer({ minimum: 1 }));
+const Query = Type.Optional(Type.String({ minLength: 1 }));
 
-export function createModelTools(context: ToolContext): Readonly<Record<string, Tool>> {
+export function createModelTools(context: ToolContext): Tools {
   const root = realpathSync(context.root);
-  const resolvePath = (path: string): string => resolveInside(root, path);
-  const attachments = context.env['SKEIN_ATTACHMENTS'];
+  const charsMax = Math.min(RESULT_CHARS_MAX, Math.floor((context.window ?? Infinity) / 2));
+  const tools = {
+    ...readingTools(root, context.env['SKEIN_ATTACHMENTS'], charsMax),
+    ...writingTools(root, charsMax),
+    ...commandTools(context, charsMax),
+  };
+
+  const socket = context.env['SKEIN_MEMORY_SOCKET'];
+  if (socket === undefined) return tools;
+  for (const { name, description, input } of MEMORY_TOOLS) {
+    tools[name] = defineTool(description, input as TObject, async (args) =>
+      limit(await callMemoryTool(socket, name, args), charsMax),
+    );
+  }
+  return tools;
+}
+
+function readingTools(root: string, attachments: string | undefined, charsMax: number): Tools {
   const isAttached = (path: string): boolean =>
     attachments !== undefined && `${resolve(root, path)}/`.startsWith(`${attachments}/`);
   const resolveReadable = (path: string): string =>
-    isAttached(path) ? resolveInside(realpathSync(attachments!), resolve(root, path)) : resolvePath(path);
+    isAttached(path) ? resolveInside(realpathSync(attachments!), resolve(root, path)) : resolveInside(root, path);
   // An attached log may be larger than a source file.
   const sizeLimit = (path: string): number => (isAttached(path) ? Infinity : FILE_BYTES_MAX);
-  const tools: Record<string, Tool> = {
+
+  return {
     list: defineTool(
       'The files below a directory, without node_modules and .git.',
-      Type.Object({ path: Type.Optional(Path) }, noExtraProperties),
+      Type.Object({ path: Type.Optional(Path) }, closed),
       ({ path = '.' }) => {
         const found: string[] = [];
-        const isTruncated = walk(resolvePath(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
-        return success(
-          `${found.join('\n')}${isTruncated ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there',
-        );
+        const isTruncated = walk(resolveInside(root, path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
+        if (isTruncated) found.push(`[the first ${ENTRIES_MAX}: name a directory]`);
+        return limit(success(found.join('\n') || 'nothing is there'), charsMax);
       },
     ),
     read: defineTool(
       `A text file with line numbers, at most ${LINES_MAX} lines at once.`,
-      Type.Object({ path: Path, from: Type.Optional(Line), to: Type.Optional(Line) }, noExtraProperties),
-      ({ path, from = 1, to = from + LINES_MAX - 1 }) => {
-        const lines = readTextFile(resolveReadable(path), sizeLimit(path)).split('\n');
-        const last = Math.min(lines.length, to, from + LINES_MAX - 1);
-        if (from > lines.length) return failure(`${path} has ${lines.length} lines`);
-        const shown = lines.slice(from - 1, last).map((line, i) => `${from + i}\t${line.slice(0, LINE_CHARS_MAX)}`);
-        return success(`${shown.join('\n')}\n[lines ${from} to ${last} of ${lines.length}]`);
+      Type.Object({ path: Path, from: Position, to: Position, column: Position }, closed),
+      ({ path, ...range }) => {
+        const { text, encoding } = readTextFile(resolveReadable(path), sizeLimit(path));
+        return success(showLines(text, range, charsMax) + (encoding === 'utf8' ? '' : '\n[not UTF-8, shown as Latin-1]'));
       },
     ),
     search: defineTool(
-      'Lines that contain this text exactly, as path:line: text.',
-      Type.Object({ text: Type.String({ minLength: 1, maxLength: 500 }), path: Type.Optional(Path) }, noExtraProperties),
-      ({ text, path = '.' }) => {
-        const found: string[] = [];
-        let files = 0;
-        const searchFile = (file: string): boolean => {
-          const content = (files += 1) > SEARCHED_MAX ? null : tryReadTextFile(file, sizeLimit(path));
-          for (const [i, line] of (content ?? '').split('\n').entries())
-            if (line.includes(text) && found.length < MATCHES_MAX)
-              found.push(`${isAttached(path) ? file : relative(root, file)}:${i + 1}: ${line.trim().slice(0, LINE_CHARS_MAX)}`);
-          return found.length < MATCHES_MAX && files <= SEARCHED_MAX;
-        };
-        const start = resolveReadable(path);
-        const isTruncated = statSync(start).isDirectory() ? walk(start, searchFile) : void searchFile(start);
-        return success(
-          `${found.join('\n')}${isTruncated === true ? '\n[there may be more: name a directory]' : ''}` || 'no line contains it',
-        );
-      },
-    ),
-    edit: defineTool(
-      'Replaces a text in a file by another. The old text has to occur exactly once, with its white space; with all: true, everywhere.',
+      'Lines that contain a text or match a pattern (a JavaScript regular expression), with lines of context.',
       Type.Object(
         {
-          path: Path,
-          old: Type.String({ minLength: 1, maxLength: FILE_BYTES_MAX }),
-          new: Text,
-          all: Type.Optional(Type.Boolean()),
+          text: Query,
+          pattern: Query,
+          path: Type.Optional(Path),
+          context: Type.Optional(Type.Integer({ minimum: 0, maximum: 50 })),
         },
-        noExtraProperties,
+        closed,
+      ),
+      ({ text, pattern, path = '.', context }) => {
+        const wanted = pattern === undefined ? text : new RegExp(pattern);
+        if (wanted === undefined) return failure('invalid arguments: give text or pattern');
+        const search = new Search(wanted);
+        const name = (file: string): string => (isAttached(path) ? file : relative(root, file));
+        const start = resolveReadable(path);
+
+        let files = 0;
+        const isTruncated = statSync(start).isDirectory()
+          ? walk(
+              start,
+              (file) => search.add(name(file), tryReadTextFile(file, sizeLimit(path))?.text ?? '') && ++files < SEARCHED_MAX,
+            )
+          : !search.add(name(start), readTextFile(start, sizeLimit(path)).text);
+        return limit(success(search.format(context) + (isTruncated ? '\n[there may be more: narrow the search]' : '')), charsMax);
+      },
+    ),
+  };
+}
+
+function writingTools(root: string, charsMax: number): Tools {
+  return {
+    edit: defineTool(
+      'Replaces a text in a file by another. The old text has to occur exactly once; with all: true, everywhere.',
+      Type.Object(
+        { path: Path, old: Type.String({ minLength: 1 }), new: Type.String(), all: Type.Optional(Type.Boolean()) },
+        closed,
       ),
       ({ path, old, new: replacement, all = false }) => {
-        const file = resolvePath(path);
-        const parts = readTextFile(file).split(old);
-        if (parts.length === 1) return failure(`the old text is not in ${path}: read it again and copy it exactly`);
-        if (parts.length > 2 && !all)
-          return failure(`the old text occurs ${parts.length - 1} times in ${path}: give more lines around it`);
-        writeFileSync(file, parts.join(replacement));
-        return success(`replaced ${parts.length - 1} in ${path}`);
+        const file = resolveInside(root, path);
+        const { text, encoding } = readTextFile(file);
+        const edit = replaceText(text, old, replacement, all);
+        if (edit.kind === 'ambiguous')
+          return failure(`the old text occurs ${edit.count} times in ${path}: give more lines around it`);
+        if (edit.kind === 'absent') {
+          const range = { from: Math.max(1, edit.nearest - 2), to: edit.nearest + splitLines(old).length + 1 };
+          return failure(`the old text is not in ${path}. The nearest lines:\n${showLines(text, range, charsMax)}`);
+        }
+        if (edit.text === text) return failure('the new text equals the old one, so nothing changed');
+
+        writeTextFile(file, { text: edit.text, encoding });
+        return success(`replaced ${edit.count} in ${path}${edit.isExact ? '' : ', where the whitespace differed'}`);
       },
     ),
     write: defineTool(
       'Creates or overwrites a file.',
-      Type.Object({ path: Path, text: Text }, noExtraProperties),
+      Type.Object({ path: Path, text: Type.String() }, closed),
       ({ path, text }) => {
-        const file = resolvePath(path);
+        const file = resolveInside(root, path);
+        const { text: before = '', encoding = 'utf8' } = tryReadTextFile(file) ?? {};
+        const byteOrderMark = before.startsWith('\uFEFF') && !text.startsWith('\uFEFF') ? '\uFEFF' : '';
         mkdirSync(dirname(file), { recursive: true });
-        writeFileSync(file, text);
+        writeTextFile(file, { text: withLineEndings(byteOrderMark + text, before), encoding });
         return success(`wrote ${path}`);
       },
     ),
-    remove: defineTool('Removes a file.', Type.Object({ path: Path }, noExtraProperties), ({ path }) => {
-      rmSync(resolvePath(path));
+    remove: defineTool('Removes a file.', Type.Object({ path: Path }, closed), ({ path }) => {
+      rmSync(resolveInside(root, path));
       return success(`removed ${path}`);
     }),
   };
-  if (context.checks.length > 0 || context.offersCheck === true)
-    tools.check = defineTool(
-      'Runs the commands that must pass for this task, if the task lists any. Takes no arguments.',
-      Type.Object({}, noExtraProperties),
-      async () => {
-        if (context.checks.length === 0) return failure('this task lists no commands, so nothing was run');
-        for (const line of context.checks) {
-          // oxlint-disable-next-line no-await-in-loop -- one after another, and not after one that failed
-          const answer = await runCheckCommand(line, root, context);
-          if (!answer.ok) return answer;
-        }
-        return success('all of them pass');
-      },
-    );
-  // If the agent has access to Skein's shared memory, add the tools that use it.
-  const socket = context.env['SKEIN_MEMORY_SOCKET'];
-  if (socket !== undefined)
-    for (const { name, description, input } of MEMORY_TOOLS)
-      tools[name] = defineTool(description, input as TObject, (args) => callMemoryTool(socket, name, args));
-  return tools;
 }
 
-/** Creates a tool that validates its arguments, limits the size of its result, and returns errors as results. */
+/** `check` is offered even without checks, so that all tasks of a run have the same prefix. */
+function commandTools({ checks, runCommand, hasShell }: ToolContext, charsMax: number): Tools {
+  if (runCommand === undefined) return {};
+  const check = defineTool('Runs the checks that the task lists. Takes no arguments.', Type.Object({}, closed), async () => {
+    if (checks.length === 0) return failure('this task lists no commands, so nothing was run');
+
+    // A check that already fails on the base must not hide the others.
+    const failures: ToolOutput[] = [];
+    for (const command of checks) {
+      const { ok, text } = await runCommand(command);
+      if (!ok) failures.push(failure(`${command.command} failed:\n${text}`));
+    }
+    if (failures.length === 0) return success('all of them pass');
+    return failure(failures.map((output) => limit(output, charsMax / failures.length).text).join('\n\n'));
+  });
+  const shell = defineTool(
+    `Runs a command with sh in the repository root, without network. It is stopped after ${SHELL_SECONDS} seconds by default.`,
+    Type.Object(
+      { command: Type.String({ minLength: 1 }), seconds: Type.Optional(Type.Integer({ minimum: 1, maximum: 3600 })) },
+      closed,
+    ),
+    async ({ command, seconds = SHELL_SECONDS }) =>
+      limit(await runCommand({ command, directory: '', timeoutMs: seconds * 1000 }), charsMax),
+  );
+  return hasShell === true ? { check, shell } : { check };
+}
+
+/** Creates a tool that validates its arguments, and returns errors as results. */
 function defineTool<T extends TObject>(
-  description: string,
+  says: string,
   input: T,
   run: (input: Static<T>) => ToolOutput | Promise<ToolOutput>,
 ): Tool {
   return {
-    says: description,
+    says,
     input,
     run: async (value) => {
-      if (!Check(input, value)) {
-        const [first] = Errors(input, value);
-        return failure(`invalid arguments: ${first?.instancePath ?? ''} ${first?.message ?? ''}`.replaceAll(/\s+/g, ' '));
-      }
       try {
-        const { ok, text } = await run(value);
-        return { ok, text: truncateMiddle(text) };
+        return await run(parseArguments(input, value));
       } catch (error) {
         return failure(formatToolError(error as NodeJS.ErrnoException));
       }
@@ -184,90 +222,10 @@ function defineTool<T extends TObject>(
 }
 
 const success = (text: string): ToolOutput => ({ ok: true, text });
-const failure = (text: string): ToolOutput => ({ ok: false, text: truncateMiddle(text) });
+const failure = (text: string): ToolOutput => ({ ok: false, text });
 
-function truncateMiddle(text: string): string {
-  if (text.length <= RESULT_CHARS_MAX) return text;
-  const half = RESULT_CHARS_MAX / 2;
-  return `${text.slice(0, half)}\n[${text.length - RESULT_CHARS_MAX} characters left out]\n${text.slice(-half)}`;
-}
-
-class ToolError extends Error {}
-
-function formatToolError(error: NodeJS.ErrnoException): string {
-  if (error.code === 'ENOENT') return 'there is no such file';
-  if (error.code === 'EISDIR' || error.code === 'ERR_FS_EISDIR') return 'that is a directory, not a file';
-  return error instanceof ToolError ? error.message : `it failed: ${error.code ?? error.message}`;
-}
-
-/** Resolves `path`, which need not exist yet, through symbolic links. Throws if the result is outside `root` or inside `.git`. */
-function resolveInside(root: string, path: string): string {
-  const wanted = resolve(root, path);
-  let existing = wanted;
-  const rest: string[] = [];
-  let real: string | null = null;
-  while (real === null) {
-    try {
-      real = realpathSync(existing);
-    } catch {
-      // A write through a dangling link would create its target, which could be anywhere.
-      if (lstatSync(existing, { throwIfNoEntry: false })?.isSymbolicLink() === true)
-        throw new ToolError(`${path} is a broken symbolic link`);
-      rest.unshift(basename(existing));
-      existing = dirname(existing);
-    }
-  }
-  const resolved = join(real, ...rest);
-  const segments = relative(root, resolved).split(sep);
-  if (segments[0] === '..' || (resolved !== root && !resolved.startsWith(root + sep)))
-    throw new ToolError(`${path} is outside the repository`);
-  if (segments.includes('.git')) throw new ToolError(`${path} belongs to git`);
-  return resolved;
-}
-
-/** Calls `visit` for each file in name order until it returns false. Returns true if it stopped early. Does not follow links. */
-function walk(directory: string, visit: (file: string) => boolean): boolean {
-  for (const entry of readdirSync(directory, { withFileTypes: true }).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    if (SKIPPED_NAMES.has(entry.name)) continue;
-    const path = join(directory, entry.name);
-    if (entry.isDirectory() ? walk(path, visit) : entry.isFile() && !visit(path)) return true;
-  }
-  return false;
-}
-
-function readTextFile(file: string, bytesMax: number = FILE_BYTES_MAX): string {
-  const found = statSync(file);
-  if (!found.isFile()) throw new ToolError('it is not a regular file');
-  const { size } = found;
-  if (size > bytesMax) throw new ToolError(`it has ${size} bytes, over ${bytesMax}`);
-  const bytes = readFileSync(file);
-  if (bytes.includes(0)) throw new ToolError('it is not a text file');
-  return bytes.toString('utf8');
-}
-
-function tryReadTextFile(file: string, bytesMax: number): string | null {
-  try {
-    return readTextFile(file, bytesMax);
-  } catch {
-    return null;
-  }
-}
-
-function runCheckCommand(line: string, cwd: string, { env, signal }: ToolContext): Promise<ToolOutput> {
-  return new Promise((settle) => {
-    const options = {
-      cwd,
-      env: { ...env },
-      signal,
-      timeout: CHECK_MS_MAX,
-      maxBuffer: 64 * 1024 * 1024,
-      killSignal: 'SIGKILL' as const,
-    };
-    execFile('sh', ['-c', line], options, (error, stdout, stderr) => {
-      const output = `${stdout}\n${stderr}`.trim();
-      settle(
-        error === null ? success(output) : failure(`${line} failed (${error.code ?? error.signal ?? error.message}):\n${output}`),
-      );
-    });
-  });
+function limit({ ok, text }: ToolOutput, charsMax: number): ToolOutput {
+  const half = Math.ceil(charsMax / 2);
+  const omitted = text.length - 2 * half;
+  return { ok, text: omitted <= 0 ? text : `${text.slice(0, half)}\n[${omitted} characters left out]\n${text.slice(-half)}` };
 }

@@ -12,7 +12,7 @@ import type { HaltRow } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import { resolveHome, isHomeNamed } from '../../shared/home.ts';
 import { clusterAddress } from '../deployment.ts';
-import { buildRunRequest, resolveSettings } from '../config/config.ts';
+import { buildRunRequest, definedAgents, resolveSettings } from '../config/config.ts';
 import { isOutsideGit } from '../git-directory.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
@@ -121,7 +121,12 @@ async function examineRepository(runs: Runs, flags: Parsed, surface: Surface): P
         ? examinePlan(await runs.prepare(request.value))
         : [];
   const { findings, halts } = await examineHome(runs.repository, await runs.list(), surface.now());
-  return [...halts.map(haltFinding), ...findings, ...plan];
+
+  const { examineModels } = await import('../../../operations/repo/doctor-models.ts');
+  const defined = file.ok ? definedAgents(file.value, surface.env) : [];
+  const selected = request?.ok === true ? request.value.agents : [];
+  const agents = new Map([...defined, ...selected].map((agent) => [agent.name, agent]));
+  return [...halts.map(haltFinding), ...findings, ...plan, ...(await examineModels([...agents.values()], surface.cwd))];
 }
 
 function reportLines({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {

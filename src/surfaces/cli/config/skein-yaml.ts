@@ -56,7 +56,7 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '# agents:',
     `#   careful: { preset: ${found}, minutes: 20 }`,
     "#   script: { command: './fix.sh {task}', price: 0 }",
-    "#   local: { model: openai-compatible/qwen3, baseUrl: 'http://127.0.0.1:8080/v1', apiKeyEnv: MY_KEY, price: { input: 0.25, output: 2 } }",
+    "#   local: { model: openai-compatible/qwen3, baseUrl: 'http://127.0.0.1:8080/v1', shell: true, price: 0 }",
     '',
     'limits:',
     `  attempts: ${limits.attemptsMax} # failed attempts before a task is left open`,

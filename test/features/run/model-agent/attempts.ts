@@ -2,6 +2,7 @@
  * Attempts of a model, one after another, in a process of their own that is started as an agent is: without the export condition
  * `source`, which packages of others know too. Waits take no time: the clock of an attempt moves by what it wanted to wait.
  */
+import { spawnSync } from 'node:child_process';
 import {
   type ConversationLimits,
   runConversation,
@@ -31,12 +32,16 @@ async function attempt({ url, root, key, checks, provider, bounds }: Wanted): Pr
   const said: ModelAgentEvent[] = [];
   const waits: number[] = [];
   let now = 0;
+  const runCommand = async ({ command }) => {
+    const { status, stdout } = spawnSync('sh', ['-c', command], { cwd: root, encoding: 'utf8' });
+    return { ok: status === 0, text: stdout };
+  };
   const ended = await runConversation(
     'Correct the typo in sum.js',
     { ...limits, budget: null, idleMs: 5000, deadline: 600_000, ...bounds },
     {
       ask,
-      tools: createModelTools({ root, checks, env: { PATH: process.env.PATH ?? '' }, signal: AbortSignal.timeout(60_000) }),
+      tools: createModelTools({ root, checks: checks.map((command) => ({ command, directory: '' })), env: {}, runCommand }),
       say: (line) => void said.push(line),
       now: () => now,
       wait: async (ms) => {

@@ -10,7 +10,20 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import type { ConversationLimits, ModelAgentEvent } from '../../../../src/shared/agents/model/conversation.ts';
 import { classifyProviderError } from '../../../../src/shared/agents/provider-errors.ts';
 import type { Attempted, Wanted } from './attempts.ts';
-import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, malformed, noJson, says, type Script } from './endpoint.ts';
+import {
+  breaksOff,
+  calls,
+  type Endpoint,
+  endpoint,
+  fails,
+  hangs,
+  malformed,
+  noJson,
+  refuses,
+  says,
+  streams,
+  type Script,
+} from './endpoint.ts';
 
 const KEY = 'sk-test-0123456789';
 let root = '';
@@ -67,10 +80,6 @@ describe('a model at work', () => {
     expect(resultsOf(done)[0]).toContain('1\texport const sum');
   });
 
-  const refuses =
-    (status: number, message: string, code: string): Script =>
-    (response) =>
-      void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ error: { message, code } }));
   const TOO_LONG = refuses(400, 'Reduce the length of the messages.', 'context_length_exceeded');
 
   it('drops old results when a request is too long for the model or for its declared window', async () => {
@@ -81,7 +90,8 @@ describe('a model at work', () => {
       true,
       [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
     ]);
-    const declared = await attempt([...reads, says('done')], { window: 2048 });
+    writeFileSync(join(root, 'new'), 'new text of some more length\n'.repeat(330));
+    const declared = await attempt([...reads, says('done')], { window: 5000 });
     expect([declared.ok, resultsOf(declared)]).toEqual([
       true,
       [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
@@ -166,6 +176,83 @@ describe('a model at work', () => {
       'all of them pass',
     ]);
   });
+});
+
+describe('a reply without a usable call', () => {
+  it.for([
+    ['an empty reply', says('')],
+    ['only reasoning', streams({ reasoning_content: 'I should edit it.' })],
+    ['only reasoning in tags', says('<think>I should edit it.</think>')],
+    ['a call in the reasoning', streams({ reasoning: '<tool_call>{}</tool_call>', content: 'Editing.' })],
+    ['a cut-off text', streams({ content: 'Let me' }, 'length')],
+    [
+      'a cut-off call',
+      streams({ tool_calls: [{ index: 0, id: crypto.randomUUID(), function: { name: 'write', arguments: '{"pa' } }] }, 'length'),
+    ],
+    ['a malformed call', streams({ content: 'Editing.' }, 'MALFORMED_FUNCTION_CALL')],
+    ['a call that the server cannot parse', refuses(500, "error parsing tool call: raw='context size'")],
+    ...[
+      '<function=edit>\n<parameter=path>',
+      '```json\n{"name": "edit", "arguments": {}}\n```',
+      '[TOOL_CALLS]edit[ARGS]{}',
+      '[read(path="sum.js")]',
+      '<invoke name="read">',
+    ].map((text) => [`the text ${JSON.stringify(text)}`, says(text)]),
+  ])('is corrected: %s', async ([, reply]) => {
+    const done = await attempt([reply, EDIT, says('done')]);
+    expect(done).toMatchObject({ ok: true, waits: [] });
+    expect(done.sent[1].body.messages.at(-1)).toEqual({ role: 'user', content: expect.stringContaining('Nothing was run') });
+    expect(readFileSync(join(root, 'sum.js'), 'utf8')).toContain('the sum');
+  });
+
+  it('ends the attempt after five in a row, or at its budget', async () => {
+    expect((await attempt([says('')])).why).toBe(
+      'the model gave no usable reply 5 times in a row; the last: the reply was empty',
+    );
+    expect((await attempt([says('')], { budget: 1, price: { input: 1e6, output: 1e6 } })).sent).toHaveLength(1);
+  });
+
+  it.for(['The parser now accepts `<tool_call>`.', 'It returns {"name": "list"} now.', 'read() now closes the file.'])(
+    'finishes as a final answer: %s',
+    async (text) => expect(await attempt([says(text)])).toMatchObject({ ok: true, sent: [{}] }),
+  );
+});
+
+describe('the context window', () => {
+  const OLLAMA = { window: 4096, server: { kind: 'Ollama' } };
+
+  it.for([
+    ['llama.cpp', refuses(500, 'Context size has been exceeded.')],
+    ['xAI', refuses(400, "This model's maximum prompt length is 131072 but the request contains 537812 tokens")],
+    ['Groq', refuses(400, 'Please reduce the length of the messages or completion')],
+    ['Kimi', refuses(400, 'Your request exceeded model token limit: 8192')],
+    ['Anthropic', streams({ content: 'Let me' }, 'model_context_window_exceeded')],
+  ])('gets room after an overflow of %s', async ([, overflow]) => {
+    writeFileSync(join(root, 'old'), 'text\n'.repeat(260));
+    const done = await attempt([calls(['read', { path: 'old' }]), EDIT, overflow, says('done')]);
+    expect(done).toMatchObject({ ok: true, waits: [] });
+    expect(resultsOf(done)[0]).toMatch(/^\[dropped/);
+  });
+
+  it("keeps the task when the model's own replies fill it", async () => {
+    const writes = [1, 2, 3, 4, 5, 6].map((n) => calls(['write', { path: `${n}`, text: `${n}`.repeat(1000) }]));
+    const { ok, sent } = await attempt([...writes, says('done')], OLLAMA);
+    expect(ok).toBe(true);
+    expect(sent.at(-1).body.messages[1].content).toContain('Correct the typo');
+    expect(JSON.stringify(sent.at(-1).body.messages)).not.toContain('1'.repeat(1000));
+  });
+
+  it('is never exceeded on Ollama, which would drop the task', async () => {
+    expect(await attempt([says('done')], { ...OLLAMA, window: 512 })).toMatchObject({
+      sent: [],
+      why: expect.stringMatching(/does not fit.*OLLAMA_CONTEXT_LENGTH/),
+    });
+  });
+});
+
+it('waits for a slow first token', async () => {
+  const slow = (response, sent) => void setTimeout(() => streams({ content: 'done' })(response, sent), 1500);
+  expect(await attempt([slow], { idleMs: 1000 })).toMatchObject({ ok: true, waits: [] });
 });
 
 describe('an endpoint that fails', () => {

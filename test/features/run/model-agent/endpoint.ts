@@ -21,12 +21,17 @@ export type Script = (response: ServerResponse, sent: Sent) => void;
 export interface Endpoint {
   readonly url: string;
   readonly sent: readonly Sent[];
+  /** The answers to other paths than the chat's. */
+  readonly routes: Record<string, () => unknown>;
   close(): Promise<void>;
 }
 
 export async function endpoint(...script: readonly Script[]): Promise<Endpoint> {
   const sent: Sent[] = [];
+  const routes: Endpoint['routes'] = {};
   const server = createServer((request: IncomingMessage, response: ServerResponse) => {
+    const route = routes[request.url!.split('?')[0]!];
+    if (route !== undefined) return void response.end(JSON.stringify(route()));
     if (request.method === 'GET')
       return void response.end(JSON.stringify({ object: 'list', data: [{ id: 'test', object: 'model' }] }));
     void json(request).then((body) => {
@@ -39,6 +44,7 @@ export async function endpoint(...script: readonly Script[]): Promise<Endpoint> 
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`,
     sent,
+    routes,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
@@ -98,6 +104,19 @@ export const fails =
         error: { message: `status ${status}; you sent ${authorization}`, type: 'error', code: null, param: null },
       }),
     );
+  };
+
+export const refuses =
+  (status: number, message: string, code?: string): Script =>
+  (response) =>
+    void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ error: { message, code } }));
+
+/** An answer of one chunk. */
+export const streams =
+  (delta: unknown, finish = 'stop'): Script =>
+  (response) => {
+    open(response);
+    response.end(event({ ...(chunk(delta, finish) as object), usage: USAGE }) + event('[DONE]'));
   };
 
 export const hangs: Script = (response) => {

@@ -10,7 +10,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { promptText } from '../../../../src/shared/agents/command.ts';
 import { runConversation } from '../../../../src/shared/agents/model/conversation.ts';
-import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/shared/agents/model/provider.ts';
+import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/shared/agents/model/messages.ts';
 import { type Tool, createModelTools } from '../../../../src/shared/agents/model/tools.ts';
 import { taskSpec } from '../simulation/work-world.ts';
 
@@ -26,7 +26,7 @@ async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, step
     const calls = questions.length < steps ? [call] : [];
     const answer = [{ role: 'assistant', content: calls.map(() => said) }] as const;
     const messages = answer as unknown as ModelMessage[];
-    return Promise.resolve({ ok: true, text: '', calls, finish: 'stop', messages, tokens: null });
+    return Promise.resolve({ ok: true, text: 'Done.', calls, finish: 'stop', messages, tokens: null });
   };
   const bounds = { stepsMax: steps, tokensMax: 1e9, budget: null, price: null, idleMs: 1, deadline: 1e6 };
   const world = { ask, tools, say: () => {}, now: () => 0, wait: () => Promise.resolve(), random: () => 0 };
@@ -38,7 +38,7 @@ it('is the same for every task up to the task, in another place and year, and ho
   const first = async (task: work.TaskSpec, failure: string, now: string): Promise<readonly [tools: string, words: string]> => {
     vi.useFakeTimers({ toFake: ['Date'], now: new Date(now) });
     const root = mkdtempSync(join(tmpdir(), 'skein-prefix-'));
-    const tools = createModelTools({ root, checks: task.checks, env: {}, signal: new AbortController().signal });
+    const tools = createModelTools({ root, checks: task.checks.map((command) => ({ command, directory: '' })), env: {} });
     const [question] = await asked(promptText(task, failure), tools);
     rmSync(root, { recursive: true });
     const { instructions, messages } = question!;

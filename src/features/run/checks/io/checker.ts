@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
@@ -264,9 +264,7 @@ export class Checks {
     inspect?: (directory: string) => Promise<void>,
   ): Promise<T> {
     const { places, services = [] } = this.options;
-    // The locks are beside the caches of all repositories, because those may share a service too.
-    const locks = resolve(places.verdicts, '../../service-locks');
-    return withServices(locks, services, io.signal, () => this.#inCheckout(target, label, io, job, inspect));
+    return withServices(places, services, io.signal, () => this.#inCheckout(target, label, io, job, inspect));
   }
 
   async #inCheckout<T>(

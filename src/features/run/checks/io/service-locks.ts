@@ -6,19 +6,22 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { type Lock, lockFile } from '../../../../runtime/embedded/file-lock.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
 
 const POLL_MS = 100;
 /** A job that opens a second checkout waits for it, so it keeps its locks instead of waiting for itself. */
 const holder = new AsyncLocalStorage<true>();
 
-/** Runs the job while it holds a lock on each service. The lock files are in `directory`. */
+/** Runs the job while it holds a lock on each service. */
 export async function withServices<T>(
-  directory: string,
+  places: Pick<Places, 'verdicts'>,
   services: readonly string[],
   signal: AbortSignal,
   job: () => Promise<T>,
 ): Promise<T> {
   if (services.length === 0 || holder.getStore() === true) return job();
+  // The locks are beside the caches of all repositories, because those may share a service too.
+  const directory = join(places.verdicts, '../../service-locks');
   const locks: Lock[] = [];
   try {
     // One order for all processes, so that none waits for another in a cycle.

@@ -1,0 +1,83 @@
+/**
+ * Tool calls for a model whose chat template has none. The instructions describe the tools, and the server's JSON-schema output
+ * makes each reply one call. The rest of the agent sees ordinary calls and results.
+ */
+import { randomUUID } from 'node:crypto';
+import type { ModelMessage, ModelRequest, ModelResponse } from './messages.ts';
+
+interface Signature {
+  readonly says: string;
+  readonly input: { readonly properties: Readonly<Record<string, object>>; readonly required?: readonly string[] };
+}
+
+const FINISH: Signature = {
+  says: 'Ends your work, with your last message.',
+  input: { properties: { message: { type: 'string' } }, required: ['message'] },
+};
+
+/** Returns a request without tools, and the fields that constrain its reply. */
+export function toSchemaRequest(request: ModelRequest): { readonly request: ModelRequest; readonly fields: object } {
+  const tools = Object.entries<Signature>({ ...request.tools, finish: FINISH });
+  const instructions = [
+    request.instructions,
+    '',
+    'Each of your replies is one JSON object that calls one tool. You then get its result. The tools:',
+    ...tools.map(([name, tool]) => describeTool(name, tool)),
+  ].join('\n');
+  const schema = { anyOf: tools.map(([name, tool]) => callSchema(name, tool)) };
+  return {
+    request: { ...request, instructions, messages: request.messages.map(asText), tools: {} },
+    fields: { response_format: { type: 'json_schema', json_schema: { name: 'call', schema } } },
+  };
+}
+
+export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
+  if (!answer.ok || ['length', 'content-filter'].includes(answer.finish)) return answer;
+  const { tool, ...input } = parseObject(answer.text);
+  if (typeof tool !== 'string') return { ...answer, finish: 'error' };
+  if (tool === 'finish') return { ...answer, reasoning: '', text: typeof input['message'] === 'string' ? input['message'] : '' };
+
+  const id = randomUUID();
+  const call = { type: 'tool-call', toolCallId: id, toolName: tool, input } as const;
+  return { ...answer, text: '', calls: [{ id, tool, input, wrong: null }], messages: [{ role: 'assistant', content: [call] }] };
+}
+
+function describeTool(name: string, { says, input: { properties, required = [] } }: Signature): string {
+  const example = { tool: name, ...Object.fromEntries(required.map((key) => [key, '...'])) };
+  const optional = Object.keys(properties).filter((key) => !required.includes(key));
+  return `${JSON.stringify(example)} ${says}${optional.length === 0 ? '' : ` Optional: ${optional.join(', ')}.`}`;
+}
+
+/** Keeps only the types, because servers expand a bound such as `maxLength` into as many rules of a grammar. */
+function callSchema(name: string, { input: { properties, required = [] } }: Signature): object {
+  const types = Object.entries(properties).map(([key, schema]) => [key, { type: Reflect.get(schema, 'type') }]);
+  return {
+    type: 'object',
+    properties: { tool: { const: name }, ...Object.fromEntries(types) },
+    required: ['tool', ...required],
+    additionalProperties: false,
+  };
+}
+
+function asText(message: ModelMessage): ModelMessage {
+  return { role: message.role === 'assistant' ? 'assistant' : 'user', content: messageText(message) };
+}
+
+/** A message's text, calls and results as plain text. */
+export function messageText({ content }: ModelMessage): string {
+  if (typeof content === 'string') return content;
+  const texts = content.map((part) => {
+    if (part.type === 'tool-call') return JSON.stringify({ tool: part.toolName, ...(part.input as object) });
+    if (part.type === 'tool-result') return `Result of ${part.toolName}:\n${Reflect.get(part.output, 'value')}`;
+    return 'text' in part ? part.text : '';
+  });
+  return texts.join('\n');
+}
+
+function parseObject(text: string): Record<string, unknown> {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return {};
+  }
+}

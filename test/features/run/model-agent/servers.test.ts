@@ -1,0 +1,163 @@
+/** The model agent with mocks of self-hosted servers, and its commands in the sandbox. */
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
+import { probeServer } from '../../../../src/shared/llm/server-probe.ts';
+import { scratchProject } from '../../../manual/examples.ts';
+import { skein, typedHere } from '../process.ts';
+import { git, repository } from '../repositories.ts';
+import { calls, endpoint, refuses, says, streams } from './endpoint.ts';
+
+const llama = (window, hasTools) => ({
+  '/props': () => ({
+    default_generation_settings: { n_ctx: window },
+    total_slots: 4,
+    chat_template_caps: { supports_tools: hasTools },
+  }),
+});
+const VLLM = {
+  '/v1/models': () => ({
+    data: [
+      { id: 'other', max_model_len: 9 },
+      { id: 'test', max_model_len: 32_768 },
+    ],
+  }),
+};
+function ollama(window, name = 'test:latest') {
+  const models = [];
+  return {
+    '/v1/models': () => ({ data: [{ id: name }] }),
+    '/api/ps': () => ({ models }),
+    '/api/generate': () => models.push({ name, context_length: window }),
+    '/api/show': () => ({ capabilities: ['completion', 'tools'] }),
+  };
+}
+
+async function serve(routes, ...script) {
+  const server = await endpoint(...script);
+  onTestFinished(() => server.close());
+  Object.assign(server.routes, routes);
+  return server;
+}
+
+const configuration = ({ url }, settings) =>
+  JSON.stringify({ agents: { local: { model: 'openai-compatible/test', baseUrl: url, ...settings } } });
+function project(server, settings = {}) {
+  const top = repository(`local-${crypto.randomUUID()}`, { 'readme.md': 'x\n' });
+  writeFileSync(join(top, 'skein.yaml'), configuration(server, settings));
+  return top;
+}
+const TASK = ['-m', 'Add a.txt', '--agent', 'local', '--check', 'true'];
+const WRITE = { path: 'a.txt', text: 'a' };
+
+describe('the probe', { timeout: 120_000 }, () => {
+  it.each([
+    ['llama.cpp', llama(8192, false), { window: 8192, hasTools: false, slots: 4 }],
+    ['Ollama', ollama(4096), { window: 4096, hasTools: true }],
+    ['vLLM', VLLM, { window: 32_768 }],
+  ])('recognises %s without a chat request', async (kind, routes, facts) => {
+    const server = await serve(routes);
+    expect(await probeServer(server.url, 'test')).toEqual({ kind, ...facts });
+    expect(server.sent).toEqual([]);
+  });
+
+  it("gets the smallest window among the proxy's servers that have a short name", async () => {
+    const servers = await Promise.all([ollama(2048, 'other:latest'), ollama(8192), ollama(4096)].map((routes) => serve(routes)));
+    const proxy = skein(project(servers[0]), ['models', 'serve', ...servers.map(({ url }) => url), '--listen', '0']);
+    onTestFinished(() => proxy.kill('SIGTERM'));
+    const { url } = await proxy.event(() => true);
+    expect(await probeServer(url, 'test')).toEqual({ kind: 'Ollama', window: 4096, hasTools: true });
+  });
+
+  it('refuses a window that fits no task, unless the window is set', async () => {
+    const server = await serve(ollama(2048));
+    expect(await typedHere(project(server), ['run', ...TASK])).toMatchObject({
+      code: 4,
+      stdout: expect.stringContaining('OLLAMA_CONTEXT_LENGTH'),
+    });
+    expect(await typedHere(project(server, { context: { window: 2048 } }), ['plan', ...TASK])).toMatchObject({ code: 0 });
+  });
+
+  it('is shown by doctor', async () => {
+    const { stdout } = await typedHere(project(await serve(llama(32_768, true))), ['doctor']);
+    const what = 'llama.cpp, a window of 32768 tokens, 4 slots, native tool calls';
+    expect(JSON.parse(stdout).findings).toContainEqual({ about: 'local', state: 'fit', what, next: '' });
+  });
+});
+
+describe('a run', { timeout: 300_000 }, () => {
+  it.each([
+    ['a template without tools', llama(8192, false), []],
+    [
+      'a server that rejects tools',
+      VLLM,
+      [refuses(400, '"auto" tool choice requires --enable-auto-tool-choice and --tool-call-parser to be set')],
+    ],
+  ])('gets the calls of %s through a JSON schema', async (_, routes, first) => {
+    const replies = [
+      { tool: 'write', ...WRITE },
+      { tool: 'finish', message: 'Added.' },
+    ];
+    const server = await serve(routes, ...first, ...replies.map((reply) => says(JSON.stringify(reply))));
+    const top = project(server);
+    expect(await typedHere(top, ['run', ...TASK])).toMatchObject({ code: 0 });
+    expect(git(top, 'show', 'skein/1:a.txt')).toBe('a');
+    const { body } = server.sent.at(-1);
+    expect(body.tools).toBeUndefined();
+    expect(body.response_format.type).toBe('json_schema');
+    expect(body.messages.map(({ role }) => role)).toEqual(['system', 'user', 'assistant', 'user']);
+  });
+
+  it("passes on request fields, and Ollama's reasoning under its own name", async () => {
+    const call = { index: 0, id: crypto.randomUUID(), function: { name: 'write', arguments: JSON.stringify(WRITE) } };
+    const server = await serve(ollama(4096), streams({ reasoning: 'Hm.', tool_calls: [call] }, 'tool_calls'), says('Added.'));
+    await typedHere(project(server, { request: { temperature: 0, max_tokens: 99 } }), ['run', ...TASK]);
+    expect(server.sent[1].body).toMatchObject({ temperature: 0, max_tokens: 99, messages: [{}, {}, { reasoning: 'Hm.' }, {}] });
+  });
+
+  it('offers no commands without the full sandbox', async () => {
+    const server = await serve({}, calls(['write', WRITE]), says('Added.'));
+    await typedHere(project(server, { shell: true }), ['run', ...TASK, '--no-sandbox']);
+    expect(server.sent[0].body.tools.map((tool) => tool.function.name).join()).not.toMatch(/shell|check/);
+  });
+});
+
+it.skipIf((await detectSandbox()).mode !== 'full')(
+  'in a sandbox (full), the commands of a model have neither the network nor its key',
+  { timeout: 300_000 },
+  async () => {
+    const at = scratchProject({
+      git: true,
+      files: { '.gitignore': 'node_modules\n', 'package.json': '{}', 'test.cjs': "require('guard')" },
+    });
+    const shell = (command, more = {}) => ['shell', { command, ...more }];
+    const commands = (response, sent) =>
+      calls(
+        shell('touch bad'),
+        ['check', {}],
+        shell('mv bad good; echo "key: $TEST_KEY."'),
+        shell(`node -e "fetch('${server.url}/models').catch(() => console.log('offline'))"`),
+        shell(`touch ${at.directory}/outside`),
+        shell('echo begun; sleep 600', { seconds: 5 }),
+        ['check', {}],
+      )(response, sent);
+    const server = await serve({}, commands, says('Added.'));
+    at.write({
+      'node_modules/guard/index.js': "if (require('fs').existsSync('bad')) throw new Error(6 * 7)",
+      'skein.yaml': configuration(server, { shell: true, apiKeyEnv: 'TEST_KEY' }),
+    });
+    const run = await at.run("skein run -m 'Add good' --agent local --check 'node test.cjs' --pass-env TEST_KEY", {
+      env: { TEST_KEY: 'sk-0123456789' },
+    });
+    expect(run.code, run.stdout).toBe(0);
+
+    const results = server.sent[1].body.messages.slice(3).map(({ content }) => content);
+    expect(results[1]).toContain('Error: 42');
+    expect(results[2]).toBe('key: .\n[exit code 0]');
+    expect(results[3]).toContain('offline');
+    expect(existsSync(join(at.directory, 'outside'))).toBe(false);
+    expect(results[5]).toMatch(/begun\n[^]*timed-out/);
+    expect(results[6]).toBe('all of them pass');
+  },
+);
