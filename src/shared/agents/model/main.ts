@@ -41,6 +41,7 @@ export interface ModelJob {
 }
 
 const IDLE_MS = 120_000;
+const TIMER_MS_MAX = 2 ** 31 - 1; // for waits that only the attempt's time limit ends
 const GRACE_MS = 2_000; // time to report the timeout before the runtime kills the process
 const KEY_LENGTH_MIN = 8; // a shorter key is not redacted, because it could match ordinary text
 
@@ -83,7 +84,7 @@ async function runAttempt(): Promise<string> {
   });
 
   // A local server also pauses within a reply: for the prefill of another request, or until a tool call is complete.
-  const idleMs = server === undefined ? IDLE_MS : job.timeoutMs;
+  const idleMs = server === undefined ? IDLE_MS : TIMER_MS_MAX;
   const outcome = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, pricing, budget, idleMs, deadline, prunes, window, server },
@@ -102,7 +103,7 @@ function slotCache({ baseUrl, name, server, context }: Model): SlotCache | undef
 }
 
 async function sendCommand(socket: string, command: Command): Promise<ToolOutput> {
-  const answer = await callControl(socket, { verb: 'run', command }, job.timeoutMs);
+  const answer = await callControl(socket, { verb: 'run', command }, TIMER_MS_MAX);
   if (typeof answer === 'string') return { ok: false, text: `the run ${answer}` };
   return answer.ok ? (answer['output'] as ToolOutput) : { ok: false, text: answer.detail };
 }
