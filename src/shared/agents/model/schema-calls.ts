@@ -21,8 +21,9 @@ export function toSchemaRequest(request: ModelRequest): { readonly request: Mode
   const instructions = [
     request.instructions,
     '',
-    'Each of your replies is one JSON object that calls one tool. You then get its result. The tools:',
+    'Each of your replies is one JSON object with the name of a tool in "tool", and its arguments. You then get the result. The tools:',
     ...tools.map(([name, tool]) => describeTool(name, tool)),
+    'Read a file before you edit it, and finish only when the task is done.',
   ].join('\n');
   const schema = { anyOf: tools.map(([name, tool]) => callSchema(name, tool)) };
   return {
@@ -42,10 +43,10 @@ export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
   return { ...answer, text: '', calls: [{ id, tool, input, wrong: null }], messages: [{ role: 'assistant', content: [call] }] };
 }
 
+/** Gives no example, because small models copy its values. */
 function describeTool(name: string, { says, input: { properties, required = [] } }: Signature): string {
-  const example = { tool: name, ...Object.fromEntries(required.map((key) => [key, '...'])) };
-  const optional = Object.keys(properties).filter((key) => !required.includes(key));
-  return `${JSON.stringify(example)} ${says}${optional.length === 0 ? '' : ` Optional: ${optional.join(', ')}.`}`;
+  const names = Object.keys(properties).map((key) => (required.includes(key) ? key : `${key}?`));
+  return `- ${name}(${names.join(', ')}): ${says}`;
 }
 
 /** Keeps only the types, because servers expand a bound such as `maxLength` into as many rules of a grammar. */
