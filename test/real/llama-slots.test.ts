@@ -22,7 +22,7 @@ describe.skipIf(!hasLlamaServer())('a shared prefix on llama-server', { timeout:
     { flags: '', tasks: 12, agents: 4, ratio: 0.6 },
     { flags: '', tasks: 4, agents: 1, ratio: 0.6 },
     { flags: '--parallel 4', tasks: 4, agents: 4, ratio: 1.1 },
-    { flags: '--parallel 1', tasks: 4, agents: 4, ratio: 1.3 },
+    { flags: '--parallel 1', tasks: 4, agents: 4, ratio: 1.1 },
     { flags: '--parallel 1 --slot-prompt-similarity 0', tasks: 4, agents: 4, ratio: 0.6 },
   ])(
     'costs $agents agents with $tasks tasks at most $ratio of the tokens, with the flags $flags',

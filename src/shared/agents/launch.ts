@@ -284,7 +284,7 @@ function isFileIn(workspace: string, claim: string): boolean {
  * it from the environment.
  */
 function modelInput(
-  { agent, budget, repository, role, task, checks = [] }: work.AgentPayload,
+  { agent, budget, repository, role, task, checks = [], checksOmitted }: work.AgentPayload,
   taskPrompt: string,
   { prefix, delta }: Briefing,
   baseEnv: Readonly<Record<string, string>>,
@@ -307,6 +307,7 @@ function modelInput(
     ...(agent.attemptPrice === null && { pricing: agentPricing(agent, env) }),
     timeoutMs: agent.timeout,
     checks: [...checks, ...ownChecks],
+    checksOmitted,
     project: repository,
   };
   return { env, stdin: JSON.stringify(job) };

@@ -166,7 +166,7 @@ function correct(history: History, answer: ModelResponse, problem: string): void
   const start = answer.ok ? answer.text.trim().slice(0, BAD_REPLY_CHARS_KEPT) : '';
   history.messages.push(
     { role: 'assistant', content: Buffer.from(start).toString() || '...' },
-    { role: 'user', content: `Nothing was run: ${problem}. Call a tool, or give your final answer if the task is done.` },
+    { role: 'user', content: `Nothing was run: ${problem}. Call a tool. If the task is done, say so without any code.` },
   );
 }
 

@@ -31,6 +31,7 @@ export interface ModelJob {
   readonly timeoutMs: number;
   /** The checks that the prompt lists. */
   readonly checks: readonly Command[];
+  readonly checksOmitted?: number | undefined;
   /** Where the run accepts commands. They execute code that the model wrote, so it exists only in the full sandbox. */
   readonly commandSocket?: string | undefined;
   readonly seat?: Seat;
@@ -73,10 +74,11 @@ async function runAttempt(): Promise<string> {
     onRejected: (why) => printEvent({ type: 'note', text: why }),
   });
 
-  const { checks, commandSocket, pricing, budget } = job;
+  const { checks, checksOmitted, commandSocket, pricing, budget } = job;
   const tools = createModelTools({
     root: process.env['SKEIN_WORKSPACE'] ?? process.cwd(),
     checks,
+    checksOmitted,
     runCommand: commandSocket === undefined ? undefined : (command) => sendCommand(commandSocket, command),
     hasShell: model.shell,
     window,

@@ -39,15 +39,16 @@ export function findReplyProblem(answer: ModelResponse, tools: readonly string[]
   return answer.text.replace(/^\s*<think>[^]*?(?:<\/think>|$)/, '').trim() === '' ? 'the reply was empty' : null;
 }
 
-/** A final answer may quote a marker as inline code. */
+/** A final answer may quote a marker as inline code, and show code that only shares a tool's name. */
 function containsCall(text: string, tools: readonly string[]): boolean {
   const unquoted = text.replaceAll(/(?<!`)`[^`\n]+`(?!`)/g, '');
   const name = `(?:${tools.join('|')})`;
+  const argumentKey = '(?:arguments|args|parameters|input|action_input|path|command)';
   const forms = [
-    String.raw`["'](?:tool|tool_name|function|action)["']\s*:\s*["']${name}["']`,
-    String.raw`["']name["']\s*:\s*["']${name}["']\s*,\s*["'](?:arguments|args|parameters|input)["']`,
+    String.raw`["']tool(?:_name)?["']\s*:\s*["']${name}["']`,
+    String.raw`["'](?:name|function|action)["']\s*:\s*["']${name}["']\s*,\s*["']${argumentKey}["']`,
     String.raw`\}\s*,\s*"name"\s*:\s*"${name}"\s*\}`,
-    String.raw`^\[?(?:functions\.)?${name}(?:\(\w+=|[( ]?\{\s*"?\w+"?:|\(\)\]?$)`,
+    String.raw`^\[?(?:functions\.)?${name}(?:\(\w+=["']|[( ]?\{\s*"?\w+"?:|\(\)\]?$)`,
     String.raw`^<${name}(?:>\s*<| path=)`,
   ];
   return CALL_MARKUP.test(unquoted) || new RegExp(forms.join('|'), 'm').test(unquoted);

@@ -72,11 +72,13 @@ export class SlotCache {
     const hasPrefix = cacheRead > TURN_TOKENS_MAX;
     this.#taskTokens = Math.min(this.#taskTokens ?? input, input);
 
-    // One loss while flushing means that entries have changed hands. Any other means that there are too few.
-    this.#pins = isLost && hasPrefix && (this.#flushing === 'off' || this.#wasLost);
+    // One loss while flushing means that entries have changed hands. Any other means that there are too few, except that the
+    // first attempt can take over the entry that it paid for.
+    const takesOver = this.#flushing === 'off' && hasPrefix && !this.#seat.hasPeers;
+    this.#pins = isLost && hasPrefix && !takesOver && (this.#flushing === 'off' || this.#wasLost);
     if (isLost && hasPrefix && this.#flushing === 'off') this.#flushing = 'on';
     if (isLost && !hasPrefix && this.#wasLost) this.#flushing = 'useless';
-    this.#wasLost = isLost;
+    this.#wasLost = isLost && !takesOver;
 
     await this.#flush(signal);
   }

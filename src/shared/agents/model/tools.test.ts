@@ -109,3 +109,9 @@ it('check reports every failing check', async () => {
   const { tools } = withFile('', { checks, runCommand: async ({ command }) => ({ ok: command === 'types', text: 'output' }) });
   expect(await tools.check.run({})).toEqual({ ok: false, text: 'lint failed:\noutput\n\ntest failed:\noutput' });
 });
+
+it('check says how many checks it did not run', async () => {
+  const checks = [{ command: 'lint', directory: '' }];
+  const { tools } = withFile('', { checks, checksOmitted: 3, runCommand: async () => ({ ok: true, text: '' }) });
+  expect((await tools.check.run({})).text).toBe('the listed checks pass; 3 more were not run');
+});

@@ -35,14 +35,17 @@ export interface ToolContext {
   /** The root of the attempt's clone. */
   readonly root: string;
   readonly checks: readonly Command[];
+  /** How many more checks the repository has. */
+  readonly checksOmitted?: number | undefined;
   /** Runs a command in the checks' sandbox. Without it, there is neither `check` nor `shell`. */
-  readonly runCommand?: ((command: Command) => Promise<ToolOutput>) | undefined;
+  readonly runCommand?: RunCommand | undefined;
   readonly hasShell?: boolean | undefined;
   /** The model's context window in tokens. A result has at most half as many characters. */
   readonly window?: number | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
+type RunCommand = (command: Command) => Promise<ToolOutput>;
 type Tools = Readonly<Record<string, Tool>>;
 
 const RESULT_CHARS_MAX = 24_000; // about 6,000 tokens
@@ -61,7 +64,7 @@ export function createModelTools(context: ToolContext): Tools {
   const tools = {
     ...readingTools(root, context.env['SKEIN_ATTACHMENTS'], charsMax),
     ...writingTools(root, charsMax),
-    ...commandTools(context, charsMax),
+    ...commandTools({ ...context, root }, charsMax),
   };
 
   const socket = context.env['SKEIN_MEMORY_SOCKET'];
@@ -176,18 +179,22 @@ function writingTools(root: string, charsMax: number): Tools {
 }
 
 /** `check` is offered even without checks, so that all tasks of a run have the same prefix. */
-function commandTools({ checks, runCommand, hasShell }: ToolContext, charsMax: number): Tools {
+function commandTools({ root, checks, checksOmitted = 0, runCommand, hasShell }: ToolContext, charsMax: number): Tools {
   if (runCommand === undefined) return {};
   const check = defineTool('Runs the checks that the task lists. Takes no arguments.', Type.Object({}, closed), async () => {
     if (checks.length === 0) return failure('this task lists no commands, so nothing was run');
 
     // A check that already fails on the base must not hide the others.
     const failures: ToolOutput[] = [];
+    const filesBefore = listFiles(root);
     for (const command of checks) {
       const { ok, text } = await runCommand(command);
       if (!ok) failures.push(failure(`${command.command} failed:\n${text}`));
     }
-    if (failures.length === 0) return success('all of them pass');
+    await removeCheckOutput(root, filesBefore, runCommand);
+
+    const passed = checksOmitted === 0 ? 'all of them pass' : `the listed checks pass; ${checksOmitted} more were not run`;
+    if (failures.length === 0) return success(passed);
     return failure(failures.map((output) => limit(output, charsMax / failures.length).text).join('\n\n'));
   });
   const shell = defineTool(
@@ -200,6 +207,22 @@ function commandTools({ checks, runCommand, hasShell }: ToolContext, charsMax: n
       limit(await runCommand({ command, directory: '', timeoutMs: seconds * 1000 }), charsMax),
   );
   return hasShell === true ? { check, shell } : { check };
+}
+
+function listFiles(root: string): Set<string> {
+  const files = new Set<string>();
+  walk(root, (file) => files.add(relative(root, file)).size > 0);
+  return files;
+}
+
+/** Reports and logs would otherwise join the change. Ignored files stay, because they make the next build faster. */
+async function removeCheckOutput(root: string, filesBefore: ReadonlySet<string>, runCommand: RunCommand): Promise<void> {
+  const created = [...listFiles(root)].filter((file) => !filesBefore.has(file));
+  if (created.length === 0) return;
+
+  const { text } = await runCommand({ command: 'git ls-files -z --others --exclude-standard', directory: '' });
+  const untracked = new Set(text.split('\0'));
+  for (const file of created) if (untracked.has(file)) rmSync(resolveInside(root, file));
 }
 
 /** Creates a tool that validates its arguments, and returns errors as results. */

@@ -195,6 +195,7 @@ describe('a reply without a usable call', () => {
       '<function=edit>\n<parameter=path>',
       '```json\n{"name": "edit", "arguments": {}}\n```',
       '[TOOL_CALLS]edit[ARGS]{}',
+      '{"action": "remove", "path": "sum.js"}',
       '[read(path="sum.js")]',
       '<invoke name="read">',
     ].map((text) => [`the text ${JSON.stringify(text)}`, says(text)]),
@@ -212,9 +213,14 @@ describe('a reply without a usable call', () => {
     expect((await attempt([says('')], { budget: 1, price: { input: 1e6, output: 1e6 } })).sent).toHaveLength(1);
   });
 
-  it.for(['The parser now accepts `<tool_call>`.', 'It returns {"name": "list"} now.', 'read() now closes the file.'])(
-    'finishes as a final answer: %s',
-    async (text) => expect(await attempt([says(text)])).toMatchObject({ ok: true, sent: [{}] }),
+  it.for([
+    'The parser now accepts `<tool_call>`.',
+    'It returns {"name": "list"} now.',
+    'read() now closes the file.',
+    'The endpoint accepts {"action": "remove", "id": 1}.',
+    'Call it so:\n```\nsearch(query=q)\n```',
+  ])('finishes as a final answer: %s', async (text) =>
+    expect(await attempt([says(text)])).toMatchObject({ ok: true, sent: [{}] }),
   );
 });
 

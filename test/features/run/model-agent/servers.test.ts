@@ -1,10 +1,12 @@
 /** The model agent with mocks of self-hosted servers, and its commands in the sandbox. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
 import { probeServer } from '../../../../src/shared/llm/server-probe.ts';
 import { scratchProject } from '../../../manual/examples.ts';
+import { clone } from '../elsewhere.ts';
 import { skein, typedHere } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 import { calls, endpoint, refuses, says, streams } from './endpoint.ts';
@@ -159,5 +161,41 @@ it.skipIf((await detectSandbox()).mode !== 'full')(
     expect(existsSync(join(at.directory, 'outside'))).toBe(false);
     expect(results[5]).toMatch(/begun\n[^]*timed-out/);
     expect(results[6]).toBe('all of them pass');
+  },
+);
+
+describe.skipIf((await detectSandbox()).mode !== 'full')(
+  'in a sandbox (full), a command of a model',
+  { timeout: 300_000 },
+  () => {
+    it("leaves no check's report in the change", async () => {
+      const server = await serve({}, calls(['write', WRITE], ['check', {}]), says('Added.'));
+      const top = project(server);
+      await skein(top, ['run', ...TASK, '--check', 'mkdir out && date > "out/test report.xml"']).ended;
+      expect(server.sent[1].body.messages.at(-1).content).toBe('all of them pass');
+      expect(git(top, 'diff', '--name-only', 'HEAD', 'skein/1')).toBe('a.txt');
+    });
+
+    it('is stopped by a halt', async () => {
+      const command = `sleep 600.${process.pid}`;
+      const isRunning = () => execFileSync('ps', ['-axo', 'args='], { encoding: 'utf8' }).split('\n').includes(command);
+      const server = await serve({}, calls(['shell', { command, seconds: 900 }]), says('Added.'));
+      const top = project(server, { shell: true });
+      skein(top, ['run', ...TASK]);
+      await expect.poll(isRunning, { timeout: 200_000, interval: 500 }).toBe(true);
+
+      await skein(top, ['halt']).ended;
+      await expect.poll(isRunning).toBe(false);
+    });
+
+    it('runs on a remote worker', async () => {
+      const server = await serve({}, calls(['shell', { command: 'echo far > a.txt' }], ['check', {}]), says('Added.'));
+      const top = project(server, { shell: true });
+      const { machine } = clone(top);
+      const { document } = await skein(top, ['run', ...TASK, '--on', machine]).ended;
+      expect(server.sent[1].body.messages.at(-1).content).toBe('all of them pass');
+      expect(git(top, 'show', 'skein/1:a.txt')).toBe('far');
+      expect(JSON.stringify(document)).toContain('"machine":');
+    });
   },
 );
