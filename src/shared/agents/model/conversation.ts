@@ -11,6 +11,7 @@ import { fullJitter } from '../../../core/structures/index.ts';
 import { type AgentError, classifyProviderError } from '../provider-errors.ts';
 import type { TokenPrice } from './model-config.ts';
 import type { ModelResponse, AskModel, ModelToolCall, ModelMessage } from './messages.ts';
+import { isPartialView } from './file-views.ts';
 import { History } from './history.ts';
 import type { ToolExchange } from './pruning.ts';
 import { findReplyProblem, isOverflow, isUnparsableCall } from './reply-problems.ts';
@@ -270,7 +271,7 @@ async function runToolCalls(
     io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
     if (answeredCallIds.has(id)) continue;
     const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: Buffer.from(result.text).toString() }; // a cut may have split a surrogate pair
-    record({ at: messages.length, tool, input, ok: result.ok, isPartial: / with from: .*\]$/m.test(result.text) });
+    record({ at: messages.length, tool, input, ok: result.ok, isPartial: isPartialView(result.text) });
     messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });
   }
   return problems;

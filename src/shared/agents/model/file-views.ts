@@ -12,7 +12,10 @@ const PATTERN_MS_MAX = 2_000; // per file
 
 /** Shows as many whole lines as fit. A longer line is shown in parts, from `column` on. */
 export function showLines(text: string, range: { from?: number; to?: number; column?: number }, charsMax: number): string {
-  const { from = 1, to = Infinity, column = 1 } = range;
+  // Models write 0 for the start, and 0 or -1 for the end.
+  const from = Math.max(1, range.from ?? 1);
+  const column = Math.max(1, range.column ?? 1);
+  const to = range.to !== undefined && range.to > 0 ? range.to : Infinity;
   const lines = splitLines(text);
   if (from > Math.min(to, lines.length)) throw new ToolError(`there are no such lines: the file has ${lines.length} lines`);
 
@@ -30,6 +33,8 @@ export function showLines(text: string, range: { from?: number; to?: number; col
   }
   return `${shown}\n[lines ${from} to ${last} of ${lines.length}${last < wanted ? `: read on with from: ${last + 1}` : ''}]`;
 }
+
+export const isPartialView = (shown: string): boolean => / with from: .*\]$/m.test(shown);
 
 /** Collects the lines that contain a text or match a pattern. */
 export class Search {

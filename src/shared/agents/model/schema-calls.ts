@@ -3,6 +3,7 @@
  * makes each reply one call. The rest of the agent sees ordinary calls and results.
  */
 import { randomUUID } from 'node:crypto';
+import { isPartialView } from './file-views.ts';
 import type { ModelMessage, ModelRequest, ModelResponse } from './messages.ts';
 
 interface Signature {
@@ -15,6 +16,11 @@ const FINISH: Signature = {
   input: { properties: { message: { type: 'string' } }, required: ['message'] },
 };
 
+const WHOLE_FILE: Signature['input'] = { properties: { path: { type: 'string' } }, required: ['path'] };
+
+/** Without it, a small model goes on to the next tool in the list, and removes the file that it has fixed. */
+const FINISH_REMINDER = '\n\nThe change is saved. If the task is done, call the tool "finish" now.';
+
 /** Returns a request without tools, and the fields that constrain its reply. */
 export function toSchemaRequest(request: ModelRequest): { readonly request: ModelRequest; readonly fields: object } {
   const tools = Object.entries<Signature>({ ...request.tools, finish: FINISH });
@@ -25,7 +31,14 @@ export function toSchemaRequest(request: ModelRequest): { readonly request: Mode
     ...tools.map(([name, tool]) => describeTool(name, tool)),
     'Read a file before you edit it, and finish only when the task is done.',
   ].join('\n');
-  const schema = { anyOf: tools.map(([name, tool]) => callSchema(name, tool)) };
+
+  // Small models fill a range with arbitrary numbers, so `read` takes one only after a file did not fit.
+  const needsRange = request.messages.some((message) => isPartialView(messageText(message)));
+  const stuck = findStuckTool(request.messages);
+  const calls = tools
+    .filter(([name]) => name !== stuck)
+    .map(([name, { input }]) => callSchema(name, name === 'read' && !needsRange ? WHOLE_FILE : input));
+  const schema = { anyOf: calls };
   return {
     request: { ...request, instructions, messages: request.messages.map(asText), tools: {} },
     fields: { response_format: { type: 'json_schema', json_schema: { name: 'call', schema } } },
@@ -43,6 +56,13 @@ export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
   return { ...answer, text: '', calls: [{ id, tool, input, wrong: null }], messages: [{ role: 'assistant', content: [call] }] };
 }
 
+/** Small models repeat their last call. A tool that has just given the same result twice is left out of the next reply. */
+function findStuckTool(messages: readonly ModelMessage[]): string | undefined {
+  const [last, previous] = messages.filter((message) => message.role === 'tool').toReversed();
+  if (last === undefined || previous === undefined || messageText(last) !== messageText(previous)) return undefined;
+  return last.content.find((part) => part.type === 'tool-result')?.toolName;
+}
+
 /** Gives no example, because small models copy its values. */
 function describeTool(name: string, { says, input: { properties, required = [] } }: Signature): string {
   const names = Object.keys(properties).map((key) => (required.includes(key) ? key : `${key}?`));
@@ -50,7 +70,7 @@ function describeTool(name: string, { says, input: { properties, required = [] }
 }
 
 /** Keeps only the types, because servers expand a bound such as `maxLength` into as many rules of a grammar. */
-function callSchema(name: string, { input: { properties, required = [] } }: Signature): object {
+function callSchema(name: string, { properties, required = [] }: Signature['input']): object {
   const types = Object.entries(properties).map(([key, schema]) => [key, { type: Reflect.get(schema, 'type') }]);
   return {
     type: 'object',
@@ -61,7 +81,13 @@ function callSchema(name: string, { input: { properties, required = [] } }: Sign
 }
 
 function asText(message: ModelMessage): ModelMessage {
-  return { role: message.role === 'assistant' ? 'assistant' : 'user', content: messageText(message) };
+  const content = messageText(message) + (reportsChange(message) ? FINISH_REMINDER : '');
+  return { role: message.role === 'assistant' ? 'assistant' : 'user', content };
+}
+
+function reportsChange({ role, content }: ModelMessage): boolean {
+  const result = role === 'tool' ? content.find((part) => part.type === 'tool-result') : undefined;
+  return result?.output.type === 'text' && ['edit', 'write'].includes(result.toolName);
 }
 
 /** A message's text, calls and results as plain text. */

@@ -115,3 +115,7 @@ it('check says how many checks it did not run', async () => {
   const { tools } = withFile('', { checks, checksOmitted: 3, runCommand: async () => ({ ok: true, text: '' }) });
   expect((await tools.check.run({})).text).toBe('the listed checks pass; 3 more were not run');
 });
+
+it('read takes 0 for the start and -1 for the end', async () => {
+  expect(await withFile('ab\nc').call('read', { from: 0, to: -1, column: 0 })).toBe('1\tab\n2\tc\n[lines 1 to 2 of 2]');
+});

@@ -55,7 +55,7 @@ const SHELL_SECONDS = 120;
 
 const closed = { additionalProperties: false } as const;
 const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the repository root' });
-const Position = Type.Optional(Type.Integer({ minimum: 1 }));
+const Position = Type.Optional(Type.Integer());
 const Query = Type.Optional(Type.String({ minLength: 1 }));
 
 export function createModelTools(context: ToolContext): Tools {
