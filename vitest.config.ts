@@ -11,6 +11,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 // A developer's own endpoint must not receive the tests' memories.
 for (const name of Object.keys(process.env)) if (/^SKEIN_(?:EMBEDDINGS_|RERANKER)/.test(name)) delete process.env[name];
 
+const globalSetup = './test/support/build.ts';
 const PROJECT_ORDER = ['chaos', 'slow', 'system', 'unit'];
 
 /** A long file that started last would leave the other workers idle. A project's files stay together, so that they share workers. */
@@ -52,6 +53,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'system',
+          globalSetup,
           pool: 'forks',
           isolate: false,
           include: ['test/**/*.test.ts', 'examples/**/*.test.ts', ...MACHINE],
@@ -61,12 +63,21 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'slow', pool: 'forks', isolate: false, include: [...SLOW], testTimeout: 120_000, hookTimeout: 120_000 },
+        test: {
+          name: 'slow',
+          globalSetup,
+          pool: 'forks',
+          isolate: false,
+          include: [...SLOW],
+          testTimeout: 120_000,
+          hookTimeout: 120_000,
+        },
       },
       {
         extends: true,
         test: {
           name: 'chaos',
+          globalSetup,
           pool: 'forks',
           include: [...LONG, ...(SOAK ? SEEDED : [])],
           testTimeout: 600_000,

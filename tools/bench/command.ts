@@ -3,19 +3,13 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { writeDistManifest } from '../dist-manifest.ts';
 
 const top = fileURLToPath(new URL('../../', import.meta.url));
 const SAMPLE_MS = 50;
 
-/** Compiles what changed and answers the program's path: what people start is JavaScript, not types stripped on the way. */
+/** Returns the path of the bundled CLI, after rebuilding it if it is stale. */
 export function compiled(): string {
-  execFileSync(process.execPath, [join(top, 'node_modules/typescript/bin/tsc'), '-b', 'src/entry', 'src/surfaces/cli'], {
-    cwd: top,
-    stdio: 'inherit',
-  });
-  writeDistManifest();
-  execFileSync(process.execPath, [join(top, 'tools/console.ts')], { stdio: 'inherit' });
+  execFileSync(process.execPath, ['tools/build.ts'], { cwd: top, stdio: 'inherit' });
   return join(top, 'dist/surfaces/cli/bin.js');
 }
 

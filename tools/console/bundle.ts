@@ -1,7 +1,8 @@
 /** Bundles the console's page with its libraries. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { BuildOptions, Metafile } from 'esbuild';
+import type { BuildOptions } from 'esbuild';
+import { collectLicenses, packageFolders } from '../build/licenses.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGE_DIRECTORY = join(ROOT, 'src/surfaces/console/page');
@@ -30,7 +31,10 @@ export async function bundleConsole(overrides: BuildOptions = {}): Promise<Map<s
     write: false,
     metafile: true,
   });
-  return new Map(outputFiles.map(({ path, text }) => [basename(path), text])).set('licenses.txt', collectLicenses(metafile));
+  return new Map(outputFiles.map(({ path, text }) => [basename(path), text])).set(
+    'licenses.txt',
+    collectLicenses(Object.keys(metafile.inputs)),
+  );
 }
 
 interface ReportBundle {
@@ -60,7 +64,7 @@ export async function bundleReport(): Promise<ReportBundle> {
     metafile: true,
   });
   const text = (extension: string): string => outputFiles.find(({ path }) => path.endsWith(extension))!.text;
-  const notices = `/* Contains ${licensedPackages(metafile)
+  const notices = `/* Contains ${packageFolders(Object.keys(metafile.inputs))
     .map((folder) => basename(folder))
     .join(', ')}. Their licenses are in Skein's package, in dist/surfaces/console/public/licenses.txt. */`;
   // Inside a script element, `<!--` changes where the HTML parser looks for its end.
@@ -74,22 +78,4 @@ export async function bundleReport(): Promise<ReportBundle> {
     // The checkout may be read-only.
   }
   return bundle;
-}
-
-function licensedPackages({ inputs }: Metafile): string[] {
-  return [
-    ...new Set(Object.keys(inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])),
-  ].toSorted();
-}
-
-function collectLicenses(metafile: Metafile): string {
-  return licensedPackages(metafile)
-    .map((folder) => {
-      const read = (file: string): string => readFileSync(join(ROOT, folder, file), 'utf8');
-      const { name, version } = JSON.parse(read('package.json')) as { name: string; version: string };
-      const license = readdirSync(join(ROOT, folder)).find((file) => /^licen[sc]e/i.test(file));
-      if (license === undefined) throw new Error(`the console bundles ${name}, which has no license file`);
-      return `== ${name}@${version}\n\n${read(license)}`;
-    })
-    .join('\n');
 }

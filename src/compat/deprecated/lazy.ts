@@ -38,11 +38,7 @@ export const readFlows: typeof FlowInspection.readFlows = requiredOnUse(
 );
 export const rehearse: typeof Rehearse.rehearse = requiredOnUse(import.meta.url, '../../features/run/plan/rehearse', 'rehearse');
 export const shrinkSeed: typeof Seeds.shrinkSeed = requiredOnUse(import.meta.url, '../../features/simulate/seeds', 'shrinkSeed');
-export const simulatedCode: typeof Seeds.simulatedCode = requiredOnUse(
-  import.meta.url,
-  '../../features/simulate/seeds',
-  'simulatedCode',
-);
+export const simulatedCode: () => string = requiredOnUse(import.meta.url, '../../features/simulate/code-hash', 'simulatedCode');
 export const simulateSeed: typeof Seeds.simulateSeed = requiredOnUse(
   import.meta.url,
   '../../features/simulate/seeds',

@@ -7,7 +7,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { callHost, clearDeadHost, type ControlServer, repositoryPlaces, serveHost } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { Desk, type MeshCommandReply, type MeshCommandRequest } from './commands.ts';
+import type { Desk, MeshCommandReply, MeshCommandRequest } from './commands.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { untilT } from './live/operations.ts';
 import { taskMs } from './live/timing.ts';
@@ -37,6 +37,7 @@ export interface MeshServer extends ControlServer {
  * `onDown` is called for the command `down`, which asks the mesh to stop.
  */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
+  const mesh = await import('./commands.ts'); // a client of the socket needs none of it
   await closeOffered(place); // replaces a socket that `offerMesh` opened
   const began = performance.now();
   let commands: Desk | null = null;
@@ -56,7 +57,7 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
       };
     return { ok: true, answer: await commands.answer(request) };
   });
-  return { ...server, up: (live) => void (commands = new Desk(live)) };
+  return { ...server, up: (live) => void (commands = new mesh.Desk(live)) };
 }
 
 /**

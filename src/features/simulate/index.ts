@@ -5,8 +5,8 @@ export {
   shrinkSeed,
   type SimulatedFailure,
   type SimulatedSeed,
-  simulatedCode,
   simulateSeed,
   simulationCrypto,
 } from './seeds.ts';
 export { SIMULATION } from './parameters.ts';
+export { simulatedCode } from './code-hash.ts';

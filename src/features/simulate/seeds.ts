@@ -1,10 +1,7 @@
 /**
  * Runs one seed of the simulated fleet (the `spine` scenario) in virtual time for `skein simulate`, and shrinks a failing seed to
- * a smaller reproduction. It uses no processes, network or real clock, and reads only Skein's own source files, to identify the
- * build.
+ * a smaller reproduction. It uses no processes, network or real clock.
  */
-import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
 import type { Crypto } from '../../core/protocol/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
 import { type SimulationResult, referenceFleet } from '../../runtime/simulation/index.ts';
@@ -28,32 +25,6 @@ export interface SimulatedFailure {
   readonly result: SimulationResult;
   /** The number of simulations that shrinking took. */
   readonly runs: number;
-}
-
-/** The modules whose code determines the result of a simulation. */
-const SIMULATED_MODULES = [
-  'core/kernel',
-  'core/structures',
-  'core/protocol',
-  'core/ports',
-  'core/contracts',
-  'core/host',
-  'runtime/simulation',
-];
-
-/**
- * A 12-digit hash of the simulated code. Builds with the same hash give the same run for a seed, which a version number cannot
- * promise.
- */
-export function simulatedCode(): string {
-  const hash = createHash('sha256');
-  for (const modulePath of SIMULATED_MODULES) {
-    const directory = new URL(`../../${modulePath}/`, import.meta.url);
-    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted())
-      if (/(?<!\.test|\.d)\.[jt]s$/.test(name))
-        hash.update(`${modulePath}/${name}\n`).update(readFileSync(new URL(name, directory)));
-  }
-  return hash.digest('hex').slice(0, 12);
 }
 
 /**

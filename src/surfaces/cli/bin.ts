@@ -20,10 +20,6 @@ if (nodeVersion[0]! < 22 || (nodeVersion[0] === 22 && nodeVersion[1]! < 18)) {
   import('node:module')
     .then((module) => {
       module.enableCompileCache();
-      return import('./module-resolution.ts');
-    })
-    .then((resolution) => {
-      resolution.registerFastResolver();
       return import('./process.ts');
     })
     .then((surface) => surface.start())

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, extname } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { AGENT_STATES } from '../../compat/mesh/index.ts';
+import { AGENT_STATES } from '../../compat/mesh/monitor.ts';
 import type { BootData } from './page/cells.ts';
 import { palette, TOKENS } from './theme.ts';
 

@@ -1,6 +1,8 @@
 /** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
 import type { FleetConnection } from '../../features/fleet/index.ts';
-import { type ClusterSettings, Deployments, Resources } from '../../operations/index.ts';
+import { Deployments } from '../../operations/deployments.ts';
+import type { ClusterSettings } from '../../operations/index.ts';
+import { Resources } from '../../operations/resources.ts';
 import type { Runs } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
 import { Calls, parseJsonOrNull } from '../shared/calls.ts';

@@ -88,7 +88,7 @@ export function provideValidatorLibrary(loader: () => Library): void {
   loadLibrary = loader;
 }
 
-/** Returns the validator library. The first call loads 235 modules, so a host calls this before it starts handling messages. */
+/** Returns the validator library. The first call loads it, so a host calls this before it starts handling messages. */
 export function validatorLibrary(): Library {
   assert(library !== null || loadLibrary !== null, 'no schema validator is loaded: import a runtime first');
   return (library ??= loadLibrary!());

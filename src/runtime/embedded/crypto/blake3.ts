@@ -42,11 +42,11 @@ export async function wasmMac(): Promise<Mac | null> {
   }
 }
 
-/** The published package has a copy of the BLAKE3 file of `hash-wasm` (22 kB of 1.8 MB), which `tools/pack.ts` writes. */
+/** The published package has a copy of the BLAKE3 file of `hash-wasm` (22 kB of 1.8 MB), which the build writes. */
 function loadHashWasm(): HashWasm {
   const require = createRequire(import.meta.url);
   try {
-    return require('./blake3-wasm.cjs') as HashWasm;
+    return require('../../../blake3-wasm.cjs') as HashWasm;
   } catch {
     return require('hash-wasm/dist/blake3.umd.min.js') as HashWasm;
   }

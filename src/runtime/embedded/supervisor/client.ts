@@ -108,7 +108,7 @@ const STDERR_BYTES_MAX = 4_096;
 const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '--no-maglev', '--single-threaded-gc'];
 
 // The supervisor's entry point: `.ts` in the source tree and `.js` in the published package.
-const entry: string = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url));
+const entry: string = fileURLToPath(new URL(`./main${import.meta.url.slice(-3)}`, import.meta.url));
 
 /**
  * Returns the path of the control socket, creating its private directory. The name depends only on the path of the process

@@ -106,7 +106,7 @@ class ModelProcess {
 
   constructor() {
     const own = fileURLToPath(import.meta.url);
-    this.#child = fork(join(dirname(own), `model-process${extname(own)}`), {
+    this.#child = fork(join(dirname(own), `./model-process${extname(own)}`), {
       execArgv: [],
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     });

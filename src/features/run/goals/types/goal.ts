@@ -5,14 +5,14 @@
 import { fileURLToPath } from 'node:url';
 import type { Goal, GoalPlan, GoalScene } from '../engine/goal-types.ts';
 
-const programPath = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
+const programPath = (name: string): string => fileURLToPath(new URL(`${name}${import.meta.url.slice(-3)}`, import.meta.url));
 /**
  * Maps agent names to their programs, for the mode `strict` (the `types` goal) and the mode `own` (the `type-errors` goal). An
  * agent belongs to one goal, so each goal needs its own names.
  */
 const AGENTS = {
-  strict: { recorder: 'recorder-agent', infer: 'infer' },
-  own: { 'recorder-own': 'recorder-agent', 'infer-own': 'infer' },
+  strict: { recorder: './recorder-agent', infer: './infer' },
+  own: { 'recorder-own': './recorder-agent', 'infer-own': './infer' },
 } as const;
 
 /** A large package's tests take over a minute, and compiling it takes a few seconds per file. */
@@ -29,7 +29,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
         name,
         goal: name,
         says: mode === 'strict' ? 'JavaScript that lacks type annotations' : "errors under the repository's own tsconfig.json",
-        argv: [process.execPath, programPath('probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
+        argv: [process.execPath, programPath('./probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
         argument: scene.argument,
         timeout: PROBE_MS_MAX,
         when: 'first',
@@ -50,7 +50,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
       only: name,
     })),
     checks: [],
-    services: [{ name: 'types', argv: [process.execPath, programPath('service')] }],
+    services: [{ name: 'types', argv: [process.execPath, programPath('./service')] }],
     notes: [],
   };
 }

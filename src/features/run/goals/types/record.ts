@@ -2,8 +2,6 @@
  * Records the values that a package's functions receive during its tests. It copies the checkout to a private directory,
  * instruments the sources there and runs the tests, so the checkout itself is never modified. If the deadline is reached, it
  * returns what was recorded so far, with a note.
- *
- *   node record.ts <checkout> [--package dir] [--command line]... [--deadline ms] [--out file] <source>...
  */
 import { spawn } from 'node:child_process';
 import {
@@ -20,11 +18,9 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { compilerFor } from './compiler.ts';
 import { listClasses, codeHash, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
-import { unitTestLines } from './packages.ts';
 import { recorderRuntime } from './recorder-runtime.ts';
 import { mergeShapes, type Shape, type Slot } from './shapes.ts';
 
@@ -220,33 +216,4 @@ function runCommand(line: string, cwd: string, deadlineMs: number): Promise<numb
     child.on('error', () => done(127));
     child.on('exit', done);
   });
-}
-
-if (import.meta.main) {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: {
-      package: { type: 'string', default: '' },
-      command: { type: 'string', multiple: true },
-      deadline: { type: 'string', default: '120000' },
-      out: { type: 'string' },
-    },
-  });
-  const [workspace, ...files] = positionals;
-  if (workspace === undefined || files.length === 0) {
-    console.error('record: name a checkout and at least one source: node record.ts <checkout> lib/index.js');
-    process.exit(2);
-  }
-  const recording = await recordTestValues({
-    workspace,
-    package: values.package,
-    files,
-    commands: values.command ?? unitTestLines(workspace, values.package, []),
-    deadlineMs: Number(values.deadline),
-  });
-  if (values.out !== undefined) writeFileSync(values.out, JSON.stringify(recording));
-  for (const [path, { functions }] of Object.entries(recording.files))
-    console.log(`${path}: ${functions.filter((slot) => slot !== null).length} of ${functions.length} functions seen`);
-  console.log(`${recording.commands.join(' && ')}: ${recording.exits.join(', ')} in ${recording.durationMs} ms`);
-  for (const note of recording.notes) console.log(note);
 }

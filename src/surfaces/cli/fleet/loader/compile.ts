@@ -30,7 +30,9 @@ export function compile(
   configured: Readonly<Record<string, unknown>>,
 ): string {
   const ts = (compiler ??= createRequire(import.meta.url)('typescript-classic') as typeof classic);
-  if (!process.sourceMapsEnabled) setSourceMapsSupport(true, { nodeModules: true });
+  // Node keeps each map in memory, and Skein's own are large.
+  const nodeModules = path.includes('/node_modules/');
+  if (nodeModules || !process.sourceMapsEnabled) setSourceMapsSupport(true, { nodeModules });
   const { options } = ts.convertCompilerOptionsFromJson(Object.fromEntries(HONOURED.map((name) => [name, configured[name]])), '');
   const { ES2022, ES2024, ESNext } = ts.ScriptTarget;
   const { Preserve, React, ReactJSX, ReactNative } = ts.JsxEmit;

@@ -37,11 +37,7 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
   let failure: unknown;
   let wantedPath: string;
   try {
-    const resolved = node.specifier(specifier);
-    // The CLI's own resolve hook (`module-resolution.ts`) resolves `.mjs` files without checking that they exist. The file may
-    // really be `.mts`, so check here.
-    wantedPath = filePathFromUrl(resolved.url);
-    if (!wantedPath.endsWith('.mjs') || isFile(wantedPath) || sourceFile(wantedPath) === undefined) return resolved;
+    return node.specifier(specifier);
   } catch (error) {
     failure = error;
     wantedPath = isBare

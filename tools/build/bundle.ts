@@ -1,0 +1,95 @@
+/** Bundles the library, the CLI, the threads and the helper programs in one graph, so that each module exists once in `dist/`. */
+import { isBuiltin } from 'node:module';
+import { isAbsolute, relative } from 'node:path';
+import {
+  type InputOptions,
+  type OutputChunk,
+  type OutputOptions,
+  type Plugin,
+  rolldown,
+  RolldownMagicString,
+  type RolldownOutput,
+} from 'rolldown';
+import { Visitor } from 'rolldown/utils';
+import { bridgedEntries } from './bridges.ts';
+import { assertNoCycle, groupModules, SEPARATOR } from './chunks.ts';
+import { programEntries, publicEntries } from './entries.ts';
+
+/** Each consists of many small files that common commands load. Decision 134 has their cost. */
+const BUNDLED_PACKAGES = /^(?:typebox|yaml|hono|superjson|commonmark|smol-toml)(?:\/|$)/;
+/** These register the schema validator. Any other module is loaded only where one of its exports is used. */
+const SIDE_EFFECTS = /\/(?:runtime\/embedded\/(?:schema-library|index)|entry\/contracts-and-errors)\.ts$/;
+
+const OUTPUT: OutputOptions = {
+  dir: 'dist',
+  chunkFileNames: ({ name }) => `chunks/${name.split(SEPARATOR)[0]}-[hash].js`,
+  comments: false, // the source maps have them
+  keepNames: true, // stored failures and traces name error classes
+  minify: false,
+  minifyInternalExports: false,
+};
+
+/** Returns the paths of the files that the bundle contains. */
+export async function writeBundle(): Promise<string[]> {
+  const entries = [...publicEntries(), ...programEntries(), ...bridgedEntries()];
+  const input: InputOptions = {
+    input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
+    platform: 'node',
+    tsconfig: false,
+    external: isExternal,
+    treeshake: { moduleSideEffects: (id) => SIDE_EFFECTS.test(id) },
+    optimization: { inlineConst: false },
+    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+    preserveEntrySignatures: 'allow-extension',
+    plugins: [moduleUrls, sharedFormats],
+    onLog: (level, log, print) => print(level === 'warn' ? 'error' : level, log),
+  };
+  const bundle = await rolldown(input);
+  try {
+    const modules = chunksIn(await bundle.generate({ ...OUTPUT, preserveModules: true }));
+    const groups = groupModules(modules, entries);
+
+    const codeSplitting = { includeDependenciesRecursively: false, groups: [{ name: (id: string) => groups.get(id) }] };
+    assertNoCycle(chunksIn(await bundle.write({ ...OUTPUT, codeSplitting, sourcemap: true })));
+    return modules.flatMap(({ moduleIds }) => moduleIds);
+  } finally {
+    await bundle.close();
+  }
+}
+
+const chunksIn = ({ output }: RolldownOutput): OutputChunk[] => output.filter((file) => file.type === 'chunk');
+
+function isExternal(specifier: string, importer: string | undefined): boolean {
+  if (importer === undefined || specifier.startsWith('.') || isAbsolute(specifier)) return false;
+  return isBuiltin(specifier) || !(BUNDLED_PACKAGES.test(specifier) || relative('.', importer).includes('node_modules/'));
+}
+
+/** Gives each module the `import.meta.url` that it would have as a file of its own, so that paths relative to it hold. */
+const moduleUrls: Plugin = {
+  name: 'module-urls',
+  transform: {
+    filter: { code: 'import.meta.url', id: /\.ts$/ },
+    handler(code, id) {
+      const path = relative('src', id).replace(/\.ts$/, '.js');
+      const url = `(import.meta.url.slice(0, import.meta.url.lastIndexOf('/dist/')) + '/dist/${path}')`;
+      const edited = new RolldownMagicString(code);
+      new Visitor({
+        MemberExpression({ start, end }) {
+          if (code.slice(start, end) === 'import.meta.url') edited.update(start, end, url);
+        },
+      }).visit(this.parse(code, { lang: 'ts' }));
+      return { code: edited.toString(), map: edited.generateMap({ hires: 'boundary' }).toString() };
+    },
+  },
+};
+
+/** An application registers string formats with the installed TypeBox, so the bundled validator looks them up there. */
+const sharedFormats: Plugin = {
+  name: 'shared-formats',
+  load: {
+    filter: { id: /\/typebox\/build\/format\/index\.mjs$/ },
+    handler: () => `import { createRequire } from 'node:module';
+let installed;
+export const Format = new Proxy({}, { get: (_, name) => (installed ??= createRequire(import.meta.url)('typebox/format'))[name] });`,
+  },
+};
