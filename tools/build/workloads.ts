@@ -20,6 +20,7 @@ export const COMMON: Workloads = {
     'operations/{directory/hosts,directory/status,repo/open,repo/task-list,spending-sources}',
     'features/{fleet/inspect/spending,run/history/spending,run/history/task-change}',
     'shared/workspace/repository/open',
+    'surfaces/cli/halt/commands/halt',
   ],
   fleet: ['entry/fleet'],
   check: [
@@ -33,6 +34,10 @@ export const COMMON: Workloads = {
     'surfaces/{cli/run/commands/run,console/assets,report/record,shared/diff/diff-page}',
     'operations/repo/{run-outline,run-start,task-list}',
     'features/run/{config/read,delivery/task-places,history/evidence,live-run,tasks/core/task-file}',
+    'features/run/history/{run-cache,run-memory,reputation/archive}',
+    'platform/policy/policy',
+    'compat/mesh/io/deliveries',
+    'features/run/delivery/deliveries',
   ],
 };
 
@@ -49,4 +54,4 @@ export const SERVICES: Workloads = {
 
 /** Those commands and entry points that need at most `SMALL_CHARS_MAX` of code share their chunks with nothing larger. */
 export const COMMANDS: readonly string[] = ['surfaces/cli/**/commands/*', 'surfaces/cli/*/command'];
-export const SMALL_CHARS_MAX = 750_000;
+export const SMALL_CHARS_MAX = 1_250_000;
