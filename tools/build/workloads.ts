@@ -36,7 +36,6 @@ export const COMMON: Workloads = {
     'features/run/{config/read,delivery/task-places,history/evidence,live-run,tasks/core/task-file}',
     'features/run/history/{run-cache,run-memory,reputation/archive}',
     'platform/policy/policy',
-    'compat/mesh/io/deliveries',
     'features/run/delivery/deliveries',
   ],
 };
