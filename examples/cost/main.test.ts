@@ -15,7 +15,7 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
   function expectSavings(PATH: string, label: string) {
     const main = fileURLToPath(new URL('main.ts', import.meta.url));
     const env = { PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root };
-    const { status, stdout, stderr } = spawnSync(process.execPath, ['--conditions=skein-source', main], {
+    const { status, stdout, stderr } = spawnSync(process.execPath, [main], {
       env,
       encoding: 'utf8',
     });

@@ -27,7 +27,7 @@ describe('the demo scripts, with an empty HOME', () => {
   const root = mkdtempSync(join(tmpdir(), 'skein-demo-test-'));
   afterAll(() => rmSync(root, { recursive: true, force: true }));
   const start = (script: string, env = {}) =>
-    spawnSync(process.execPath, ['--conditions=skein-source', fileURLToPath(new URL(script, import.meta.url))], {
+    spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url))], {
       env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
       encoding: 'utf8',
     });

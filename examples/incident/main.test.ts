@@ -11,7 +11,7 @@ it('an API that slows down is repaired although its planner is killed, and from 
   onTestFinished(() => rmSync(home, { recursive: true }));
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
   const run = () => {
-    const { status, stdout, stderr } = spawnSync(process.execPath, ['--conditions=skein-source', main, home], {
+    const { status, stdout, stderr } = spawnSync(process.execPath, [main, home], {
       encoding: 'utf8',
     });
     expect(status, stderr).toBe(0);

@@ -9,7 +9,7 @@ it('the tour ends with the figures that the mesh measured', async ({ annotate })
   await annotate('runs a live mesh of 13 sectors');
   const directory = mkdtempSync(join(tmpdir(), 'skein-tour-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  const args = ['--conditions=skein-source', join(import.meta.dirname, 'main.ts'), '3900'];
+  const args = [join(import.meta.dirname, 'main.ts'), '3900'];
   const stdout = execFileSync(process.execPath, args, { env: { ...process.env, TMPDIR: directory }, encoding: 'utf8' });
   const [tour, result] = stdout.split('\nResult: ');
   expect(tour).toMatch(/\d+ agents of sector\/12 killed/);

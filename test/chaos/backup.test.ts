@@ -7,12 +7,12 @@ import { expect, it } from 'vitest';
 import { typedHere } from '../features/run/process.ts';
 import { git, repository, temporary } from '../features/run/repositories.ts';
 import { scaled, SOAK } from '../seeds.ts';
+import { BIN } from '../support/cli.ts';
 
-const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const TASKS = ['a', 'b', 'c', 'd'];
 const FILES = Object.fromEntries([['check.sh', 'exit 0\n'], ...TASKS.map((name) => [`${name}.txt`, 'before\n'])]);
 
-const argv = (args: readonly string[]): string[] => ['--conditions=skein-source', BIN, ...args];
+const argv = (args: readonly string[]): string[] => [BIN, ...args];
 
 interface Document {
   readonly runs: readonly { readonly phase: string }[];

@@ -6,16 +6,15 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openHost, type OpenHost } from '../../src/entry/index.ts';
 import type { Actor } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';
 import { until } from '../runtime/supervisor/world.ts';
+import { BIN } from '../support/cli.ts';
 
-const BIN = fileURLToPath(new URL('../../src/surfaces/cli/bin.ts', import.meta.url));
-const SKEIN = [process.execPath, '--conditions=skein-source', BIN] as const;
+const SKEIN = [process.execPath, BIN] as const;
 const PULSE_MS = 10;
 
 let top = '';

@@ -4,8 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { temporary } from '../features/run/repositories.ts';
-
-const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
+import { BIN } from '../support/cli.ts';
 
 /** The document that a command writes. */
 function skein(home: string, ...words: readonly string[]): Record<string, unknown> {

@@ -26,9 +26,10 @@ import { connectCluster } from '../../src/features/fleet/cluster/client.ts';
 import { joinCluster } from '../../src/features/fleet/cluster/join.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
+import { BIN } from '../support/cli.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
-export const SKEIN = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts')];
+export const SKEIN = [BIN];
 
 export const hasCluster = hasPostgres && hasNats;
 

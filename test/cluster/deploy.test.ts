@@ -11,6 +11,7 @@ import { SECURITY_VARIABLES } from '../../src/features/fleet/cluster/security/op
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
+import { BIN } from '../support/cli.ts';
 
 const inCheckout = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 const read = (path) => readFileSync(inCheckout(path), 'utf8');
@@ -66,13 +67,12 @@ async function startAsInImage(cluster, args, variables) {
   expect(instructions('ENTRYPOINT')).toEqual(['["tini", "-s", "--", "skein"]']);
   expect(args.join(' ')).toContain('0.0.0.0:');
   const env = { ...IMAGE.env, ...homes, PATH: process.env.PATH, ...variables };
-  const skein = ['--conditions=skein-source', inCheckout('src/surfaces/cli/bin.ts')];
-  const node = background(process.execPath, [...skein, ...args.map((one) => one.replace('0.0.0.0', '127.0.0.1'))], {
+  const node = background(process.execPath, [BIN, ...args.map((one) => one.replace('0.0.0.0', '127.0.0.1'))], {
     cwd: app,
     env,
   });
   await node.waitFor('"event":"started"');
-  const exec = (...words) => execFileSync(process.execPath, [...skein, ...words], { cwd: app, env, encoding: 'utf8' });
+  const exec = (...words) => execFileSync(process.execPath, [BIN, ...words], { cwd: app, env, encoding: 'utf8' });
   return Object.assign(node, { exec, app });
 }
 

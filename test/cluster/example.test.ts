@@ -9,7 +9,7 @@ import { hasCluster, until } from './cluster.ts';
 const MAIN = fileURLToPath(new URL('../../examples/cluster/main.ts', import.meta.url));
 
 function start() {
-  const child = spawn(process.execPath, ['--conditions=skein-source', MAIN]);
+  const child = spawn(process.execPath, [MAIN]);
   const demo = { child, output: '', ended: once(child, 'close').then(([code]) => code) };
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (demo.output += data));
   onTestFinished(async () => void (await (child.kill(), demo.ended)));

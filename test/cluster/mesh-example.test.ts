@@ -10,7 +10,7 @@ const MAIN = fileURLToPath(new URL('../../examples/config-switch/main.ts', impor
 async function demonstrate(variables = {}) {
   const { PATH, TMPDIR, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, TMPDIR, NODE_COMPILE_CACHE, ...variables };
-  const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', MAIN], { env });
+  const { stdout } = await promisify(execFile)(process.execPath, [MAIN], { env });
   const [members, switched, refused, late, result] = stdout.split('\n\n');
   expect(switched).toContain('Decision: commit');
   expect(result).toMatch(/^Result: 4 gateways switched within [\d.]+ ms of each other, and 0 took the bad configuration/);

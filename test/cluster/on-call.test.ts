@@ -14,7 +14,7 @@ function play(seed) {
   const project = scratchProject({ env: { TMPDIR: tmpdir() } }); // under root, PostgreSQL runs as another user
   const clients = fileURLToPath(new URL('../../node_modules/@nats-io', import.meta.url));
   symlinkSync(clients, join(project.directory, '../node_modules/@nats-io'));
-  const node = 'node --conditions=skein-source --preserve-symlinks-main';
+  const node = 'node --preserve-symlinks-main';
   return documentOf(project, `exec ${node} ../node_modules/skein/examples/on-call/start.mjs --json --kill ${seed}`);
 }
 

@@ -105,7 +105,7 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
     };
     const current = {
       file: cluster.write('fleet.mjs', FLEET),
-      member: ['--conditions=skein-source', cluster.write('member.mjs', MEMBER)],
+      member: [cluster.write('member.mjs', MEMBER)],
     };
     const connection = await connect({ servers: `127.0.0.1:${servers.nats.port}`, token: TOKEN });
     onTestFinished(() => connection.close());

@@ -51,7 +51,7 @@ describe.skipIf(!hasCluster || !hasKafka)('with PostgreSQL and NATS, and with Ka
     let [home, partitions] = [project.homeOf('a'), 3];
     const start = async (killAt) => {
       const settings = JSON.stringify({ kafka: { brokers: broker.brokers }, nats: server.url, home, killAt });
-      const child = spawn(process.execPath, ['--conditions=skein-source', file, settings], {
+      const child = spawn(process.execPath, [file, settings], {
         stdio: ['ignore', 'pipe', 'inherit'],
       });
       onTestFinished(() => void child.kill('SIGKILL'));

@@ -231,7 +231,7 @@ it('a fleet whose client is not installed does not open, and names the package',
       await fleet({ name: 'shop', agents: [agent('work', { inputs: [contract] }, () => {})], sources: [{ contract, ...place }] })
         .open({ home: process.argv[2] }).then((shop) => shop.close(), (error) => console.log(error.code, error.message));`,
   );
-  const { stdout } = spawnSync(process.execPath, ['--conditions=skein-source', file, project.homeOf('a')], { encoding: 'utf8' });
+  const { stdout } = spawnSync(process.execPath, [file, project.homeOf('a')], { encoding: 'utf8' });
   expect(stdout).toMatch(/^unavailable .*npm install @platformatic\/kafka.*\nunavailable .*npm install @nats-io\//);
 }, 180_000);
 
@@ -335,7 +335,7 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
         numbers.slice(i * each, (i + 1) * each).map((n) => JSON.stringify({ n })),
       );
       const settings = JSON.stringify({ kafka, home, after: i * each + ((i * 67) % each) });
-      const child = spawn(process.execPath, ['--conditions=skein-source', file, settings], { stdio: 'inherit' });
+      const child = spawn(process.execPath, [file, settings], { stdio: 'inherit' });
       onTestFinished(() => void child.kill('SIGKILL'));
       expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
     }

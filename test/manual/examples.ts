@@ -37,6 +37,7 @@ import { fileURLToPath } from 'node:url';
 import { type Node, Parser } from 'commonmark';
 import { anchorOf } from '../../tools/docs/check.ts';
 import { atFileEnd } from '../leavings.ts';
+import { BIN } from '../support/cli.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -188,15 +189,14 @@ function install(root: string): Record<string, string> {
   writeFile(join(root, 'home/.gitconfig'), '[user]\nname = Reader\nemail = reader@example.com\n[init]\ndefaultBranch = main\n');
   symlinkSync(CHECKOUT, join(root, 'node_modules/skein'));
   symlinkSync(process.execPath, join(root, 'bin/node'));
-  const node = `'${process.execPath}' --conditions=skein-source \${GUIDE_TERMINAL:+--import "$GUIDE_TERMINAL"}`;
-  writeFile(join(root, 'bin/skein'), `#!/bin/sh\nexec ${node} '${join(CHECKOUT, 'src/surfaces/cli/bin.ts')}' "$@"\n`);
+  const node = `'${process.execPath}' \${GUIDE_TERMINAL:+--import "$GUIDE_TERMINAL"}`;
+  writeFile(join(root, 'bin/skein'), `#!/bin/sh\nexec ${node} '${BIN}' "$@"\n`);
   return {
     PATH: `${join(root, 'bin')}:${process.env.PATH ?? ''}`,
     HOME: join(root, 'home'),
     TMPDIR: join(root, 'tmp'),
     SKEIN_CACHE: join(root, 'cache'),
     LC_ALL: 'C.UTF-8',
-    NODE_OPTIONS: '--conditions=skein-source',
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '',
   };
 }

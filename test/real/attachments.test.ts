@@ -10,7 +10,7 @@ const PIXEL = 'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP8z8BQD
 
 /** Starts a run, or with the argument `reply` continues it. */
 const PROGRAM = `
-import { openRuns } from '${join(import.meta.dirname, '../../src/entry/index.ts')}';
+import { openRuns } from '${join(import.meta.dirname, '../../dist/entry/index.js')}';
 const [step, spec, sandbox] = process.argv.slice(2);
 const value = (outcome) => { if (!outcome.ok) throw new Error(JSON.stringify(outcome.problem)); return outcome.value; };
 const runs = value(await openRuns('.'));
@@ -40,7 +40,7 @@ describe.skipIf(!hasRealAgents)('real agent programs and attachments (needs root
         const reads = names.map((file) => ({ read: new RegExp(`/[\\w/.-]+/attachments/${file}`).exec(request.prompt)![0] }));
         return inOrder(...reads, last)(request);
       };
-      const { stdout, stderr } = await machine.run(['node', '--conditions=skein-source', '../run.mjs', step, name, `${sandbox}`]);
+      const { stdout, stderr } = await machine.run(['node', '../run.mjs', step, name, `${sandbox}`]);
       expect(stdout.trim(), stderr).toBe('needs-input');
       return model.requests.at(-1)!;
     };

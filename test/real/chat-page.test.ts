@@ -10,6 +10,7 @@ import { newHome } from '../features/fleet/running-fleets.ts';
 import { eventually } from '../features/llm/chat-client.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
+import { BIN } from '../support/cli.ts';
 
 const CHECKOUT = join(import.meta.dirname, '../..');
 const CHAT_MODEL = join(process.env.SKEIN_TEST_MODELS ?? '', 'chat/model.gguf');
@@ -27,7 +28,7 @@ async function application(file, cwd, env) {
   const start = async () => {
     const { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE } = process.env;
     const own = { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE, PORT, SKEIN_HOME, ...env };
-    child = spawn(process.execPath, ['--conditions=skein-source', file], { cwd, env: own, stdio: ['ignore', 'pipe', 'inherit'] });
+    child = spawn(process.execPath, [file], { cwd, env: own, stdio: ['ignore', 'pipe', 'inherit'] });
     child.stdout.on('data', (chunk) => (output += chunk));
     const status = async () => (await fetch(`${url}/api/chat/none/stream`)).status;
     await expect.poll(status, { timeout: 60_000, interval: 100 }).toBe(204);
@@ -44,7 +45,7 @@ function starterProject() {
     symlinkSync(join(CHECKOUT, 'node_modules', name), join(cwd, 'node_modules', name));
   symlinkSync(CHECKOUT, join(cwd, 'node_modules/skein'));
   writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
-  const argv = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts'), 'init', '--chat'];
+  const argv = [BIN, 'init', '--chat'];
   const init = () => spawnSync(process.execPath, argv, { cwd }).status;
   return { cwd, init };
 }

@@ -7,9 +7,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { git, repository } from '../features/run/repositories.ts';
 import { hasClaude, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
+import { BIN } from '../support/cli.ts';
 
 const RESOLVE = 'Resolve the conflicts in these files:';
-const SKEIN = join(import.meta.dirname, '../../src/surfaces/cli/bin.ts');
 const released = process.env.SKEIN_TEST_RELEASED;
 
 const tasksFor = (fruits: string[]) => fruits.map((fruit) => `- [ ] Sell ${fruit} (id: ${fruit})\n`).join('');
@@ -83,12 +83,11 @@ echo $words > stock.txt\n`;
   const firstCommit = git(top, 'rev-parse', 'skein/1');
   writeFileSync(join(outside, 'state/upgraded'), '');
 
-  const skein = ['--conditions=skein-source', SKEIN];
-  const { status, stdout, stderr } = spawnSync(process.execPath, [...skein, 'resume', '1'], { ...options, encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, [BIN, 'resume', '1'], { ...options, encoding: 'utf8' });
   expect(status, stdout + stderr).toBe(0);
   const firstOutcomes: string[] = JSON.parse(stdout).tasks.map(({ attempts }) => attempts[0].outcome);
   expect(firstOutcomes.toSorted()).toEqual(['conflict', 'conflict', 'landed']);
   expect(git(top, 'show', 'skein/1:stock.txt')).toBe('apples bread pears plums');
   expect(git(top, 'rev-parse', 'skein/1~2')).toBe(firstCommit);
-  expect(JSON.parse(execFileSync(process.execPath, [...skein, 'verify', '1'], options).toString()).sound).toBe(true);
+  expect(JSON.parse(execFileSync(process.execPath, [BIN, 'verify', '1'], options).toString()).sound).toBe(true);
 });

@@ -14,7 +14,7 @@ import { PYTHON_ENV, PYTHON_MEMBER, pythonWithExtras } from '../fixtures/python.
 export const hasRuntimes = executable !== undefined && pythonWithExtras !== undefined;
 export const RUNTIMES = ['node', 'page', 'python'];
 
-const ENTRY = join(import.meta.dirname, '../../src/entry/member.ts');
+const ENTRY = join(import.meta.dirname, '../../dist/entry/member.js');
 /** Logs the same lines as python-member.py. */
 const program = (entry, options, key) => `
 const { connectMember } = await import(${JSON.stringify(entry)});

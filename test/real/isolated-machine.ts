@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import { AGENTS_BIN, areAgentsInstalled } from './install-agents.ts';
 import { ScriptedModel } from './scripted-model.ts';
 import { type Account, loginFile } from './token-endpoint.ts';
+import { BIN } from '../support/cli.ts';
 
 /** For `it.skipIf(!hasClaude)`, in a test that needs no other agent program. */
 export const hasClaude: boolean =
@@ -23,7 +24,6 @@ export const hasRealAgents: boolean = hasClaude && areAgentsInstalled();
 export const NOBODY = 65534;
 const MODEL_PORT = 8099;
 export const MODEL_URL = `http://127.0.0.1:${MODEL_PORT}`;
-const SKEIN = join(import.meta.dirname, '../../src/surfaces/cli/bin.ts');
 
 /** Ends when its stdin closes, so it cannot outlive the test. */
 const RELAY = `
@@ -121,7 +121,7 @@ export async function isolatedMachine(options: {
   writeFiles(home, { ...HOME_FILES, ...(logins.length === 0 ? {} : SUBSCRIPTION_FILES), ...options.homeFiles });
   writeFiles(home, Object.fromEntries(logins), 0o600);
   writeFiles(repository, options.files);
-  writeFiles(bin, { skein: `#!/bin/sh\nexec '${process.execPath}' --conditions=skein-source '${SKEIN}' "$@"\n` });
+  writeFiles(bin, { skein: `#!/bin/sh\nexec '${process.execPath}' '${BIN}' "$@"\n` });
   chmodSync(join(bin, 'skein'), 0o755);
   symlinkSync(process.execPath, join(bin, 'node'));
   execFileSync('chown', ['-hR', `${uid}:${uid}`, top]);

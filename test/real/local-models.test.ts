@@ -7,6 +7,7 @@ import { expect, it, vi } from 'vitest';
 import { openMemory } from '../../src/entry/index.ts';
 import { found, newHome, opened } from '../features/memory/embeddings-server.ts';
 import { modelHub } from '../features/memory/model-hub.ts';
+import { BIN } from '../support/cli.ts';
 
 const models = process.env['SKEIN_TEST_MODELS'] ?? '';
 const reranker = join(models, 'reranker');
@@ -43,9 +44,8 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
       HF_ENDPOINT: hub.url,
       SKEIN_RERANKER: 'true',
     };
-    const bin = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
     const recall = () =>
-      promisify(execFile)(process.execPath, ['--conditions=skein-source', bin, 'memory', 'recall', 'tea', '--home', home], {
+      promisify(execFile)(process.execPath, [BIN, 'memory', 'recall', 'tea', '--home', home], {
         env,
       });
     const memory = await openMemory({ home });

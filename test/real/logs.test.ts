@@ -7,8 +7,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 import { scaled } from '../seeds.ts';
+import { BIN } from '../support/cli.ts';
 
-const SKEIN = ['--conditions=skein-source', join(import.meta.dirname, '../../src/surfaces/cli/bin.ts')];
 const WAIT = { timeout: 120_000, interval: 250 };
 const ndjson = (text: string) =>
   text
@@ -27,7 +27,7 @@ function repository() {
   writeFileSync(join(cwd, 'tasks.md'), '- [ ] Write a.txt (id: a)\n');
   spawnSync('sh', ['-c', 'git init -q && git add -A && git commit -qm first'], { cwd, env });
   const start = (...args: string[]) => {
-    const child = spawn(process.execPath, [...SKEIN, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(process.execPath, [BIN, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
     onTestFinished(() => void child.kill('SIGKILL'));
     const seen = { child, out: '', err: '', closed: once(child, 'close') };
     child.stdout.on('data', (chunk) => (seen.out += chunk));

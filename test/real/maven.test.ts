@@ -1,10 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { detectChecks } from '../../src/features/run/checks/io/detection/detect.ts';
 import { treeOnDisk } from '../../src/features/run/checks/io/detection/redetect.ts';
 import { runCheck } from '../../src/features/run/checks/io/run.ts';
 import { writeFiles, userWith } from '../features/run/checks/installing.ts';
+import { BIN } from '../support/cli.ts';
 
 // Only in CI: plugins come from the registry, and go to the user's local repository.
 const hasMaven = process.env.CI !== undefined && spawnSync('sh', ['-c', 'command -v mvn']).status === 0;
@@ -18,7 +18,6 @@ const pom = (junit: string) => `<project><modelVersion>4.0.0</modelVersion>
 <build><plugins>${plugin('resources', '3.3.1')}${plugin('compiler', '3.11.0')}${plugin('surefire', '3.2.5')}</plugins></build></project>`;
 /** Maven starts seven times, and each run ends before the optimizing compiler pays off. */
 const SHORT_LIVED_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC\n';
-const CLI = join(import.meta.dirname, '../../src/surfaces/cli/bin.ts');
 const TEST = 'src/test/java/ATest.java';
 const tests = (body: string) =>
   `public class ATest { @org.junit.Test public void one() {} @org.junit.Test public void two() { ${body} } }`;
@@ -72,7 +71,7 @@ describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () =>
     const agent = `echo "$MAVEN_OPTS"
 printf 'class A {\\n  static int twice(int n) {\\n    return 2 * n;\\n  }\\n}\\n' >src/main/java/A.java
 echo 'public class NewTest { @org.junit.Test public void t() { org.junit.Assert.assertEquals(4, A.twice(2)); } }' >src/test/java/NewTest.java`;
-    const args = ['--conditions=skein-source', CLI, 'run', '-m', 'Add twice()', '--agent', agent, '--max-attempts', '1'];
+    const args = [BIN, 'run', '-m', 'Add twice()', '--agent', agent, '--max-attempts', '1'];
     const { stdout } = spawnSync(process.execPath, args, options);
     expect(JSON.parse(stdout).tasks, stdout).toMatchObject([
       { state: 'landed', verifiedBy: [expect.stringContaining('NewTest > t')], lastMessage: expect.stringMatching(/moved$/) },

@@ -59,7 +59,6 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
       stdin: { contents: WORKER.replace('() => readStatus()', 'spendAndRead'), resolveDir: import.meta.dirname },
       bundle: true,
       format: 'esm',
-      conditions: ['skein-source'],
       external: ['cloudflare:workers'],
       outfile: join(cwd, 'worker.js'),
     });

@@ -6,8 +6,9 @@ import { z } from 'zod';
 import { decideApproval } from '../../src/features/flow/approvals/approval-store.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
+import { BIN } from '../support/cli.ts';
 
-export const SKEIN = ['--conditions=skein-source', new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname];
+export const SKEIN = [BIN];
 export const Refund = defineContract('shop.intent.refund.v1', Type.Object({ amount: Type.Integer() }), {
   result: Type.Object({ paid: Type.Unsafe({ $ref: '#/$defs/amount' }) }, { $defs: { amount: Type.Integer() } }),
 });

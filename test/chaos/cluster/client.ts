@@ -1,5 +1,5 @@
 /** The clients of the fleet, as a process on the test's network. It takes orders from the test and writes what it sees to the history. */
-import { connectFleet } from '../../../src/entry/index.ts';
+import { connectFleet } from 'skein';
 import { Audit, Probe, Ticket, Tripwire } from './contracts.ts';
 import { History } from './history.ts';
 

@@ -1,5 +1,5 @@
 /** The messages of the fleet under test. A ticket says which features its handler is to use. */
-import { defineContract, Type } from '../../../src/entry/index.ts';
+import { defineContract, Type } from 'skein';
 
 const id = Type.String();
 const ticket = { id, key: Type.String(), n: Type.Integer(), team: Type.String(), uses: Type.Array(Type.String()) };

@@ -16,6 +16,7 @@ import { now } from './history.ts';
 import { hasNamespaces } from './network.ts';
 import { deal, seeded, Workload } from './workload.ts';
 import { PARTITIONS, World } from './world.ts';
+import { FROM_SOURCE } from '../../support/cli.ts';
 
 const KINDS = Object.keys(FAULTS);
 const [FAULT_COUNT, TICKETS_PER_FAULT] = scaled([KINDS.length, 40], [100, 100]);
@@ -79,7 +80,7 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NA
   );
 
   it('is found out if a former owner is not fenced', () =>
-    inWorld([['--import', join(import.meta.dirname, 'fencing-bug.ts')], []], async (world, workload) => {
+    inWorld([[FROM_SOURCE, '--import', join(import.meta.dirname, 'fencing-bug.ts')], []], async (world, workload) => {
       const scene = { world, workload, random: seeded(SEED), tickets: 12, victim: world.nodes[0] };
       await inject('pause an owner past its lease', scene);
       const twice = () => checkSafety(world.history.read()).find((violation) => violation.includes('several results'));

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, fleet } from '../../../src/entry/index.ts';
+import { agent, fleet } from 'skein';
 import { Audit, Closed, Paid, Probe, Quote, Refund, Routed, Ticket, Tripwire } from './contracts.ts';
 import { History, now } from './history.ts';
 import { startTicking } from './ticks.ts';

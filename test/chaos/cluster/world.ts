@@ -6,13 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Databases } from './databases.ts';
 import { History, now } from './history.ts';
 import { Network } from './network.ts';
+import { BIN, FROM_SOURCE, SOURCE_BIN } from '../../support/cli.ts';
 
 export const LEASE_MS = 4000;
 export const PARTITIONS = 6;
 /** The limit for one condition. It only turns a hang into a report. */
 const PATIENCE_MS = Number(process.env.SKEIN_CHAOS_PATIENCE_MS ?? 180_000);
-const NODE = [process.execPath, '--conditions=skein-source'];
-const SKEIN = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');
 
 export class World {
   readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-faults-')));
@@ -54,7 +53,7 @@ export class World {
     await this.startServers(nodeOptions);
     await Promise.all(this.nodes.map((node) => this.startNode(node)));
     const stdio = ['ignore', 'pipe', 'pipe', 'ipc'];
-    this.#client = this.#spawn('client', this.network.hub, [...NODE, this.#settings.client], { stdio });
+    this.#client = this.#spawn('client', this.network.hub, [process.execPath, this.#settings.client], { stdio });
     this.#client.on('message', (answer) => this.#answers.set(answer.number, answer));
     await this.until('the clients have connected', () => this.#answers.has(0));
   }
@@ -69,7 +68,8 @@ export class World {
     const { name, machine, home, options, flags: more = [] } = node;
     const { fleet, leaseMs, partitions } = this.#settings;
     const flags = ['--node', name, '--home', home, '--lease-seconds', `${leaseMs / 1000}`, '--partitions', `${partitions}`];
-    const child = this.#spawn(name, machine, [...NODE, ...options, SKEIN, 'up', fleet, ...flags, ...more]);
+    const bin = options.includes(FROM_SOURCE) ? SOURCE_BIN : BIN;
+    const child = this.#spawn(name, machine, [process.execPath, ...options, bin, 'up', fleet, ...flags, ...more]);
     node.process = child;
     await this.until(`${name} has started`, () => child.output.includes('"event":"started"'));
   }
@@ -92,7 +92,7 @@ export class World {
   /** Runs the CLI on a node's machine, and returns what it printed. */
   async skein({ name, machine, home }, ...args) {
     const options = { cwd: this.directory, env: { ...this.#environment(name), SKEIN_HOME: home } };
-    const { code, stdout, stderr } = await this.network.run(machine, [...NODE, SKEIN, ...args], options);
+    const { code, stdout, stderr } = await this.network.run(machine, [process.execPath, BIN, ...args], options);
     if (code !== 0) throw new Error(`skein ${args.join(' ')} ended with ${code} on ${name}:\n${stdout}${stderr}`);
     return stdout;
   }

@@ -24,7 +24,7 @@ export class Members {
   node(machine, options) {
     const program = `const { join } = await import(${JSON.stringify(MEMBER)});
 await join('node', ${JSON.stringify(this.#withKey(options))}, console.log);`;
-    const argv = [process.execPath, '--conditions=skein-source', '--input-type=module', '-e', program];
+    const argv = [process.execPath, '--input-type=module', '-e', program];
     this.#start(machine, options, argv, { NODE_EXTRA_CA_CERTS: this.#certificates.tlsCa });
   }
 
@@ -38,7 +38,7 @@ await join('node', ${JSON.stringify(this.#withKey(options))}, console.log);`;
     const { directory, network } = this.#world;
     const site = join(directory, 'site');
     mkdirSync(site);
-    const bundle = { bundle: true, format: 'esm', platform: 'browser', conditions: ['skein-source'] };
+    const bundle = { bundle: true, format: 'esm', platform: 'browser' };
     buildSync({ ...bundle, entryPoints: [MEMBER], outfile: join(site, 'member.js') });
     const load = `import { join } from './member.js';`;
     writeFileSync(

@@ -96,12 +96,7 @@ it.for([[[]], [['--no-async-stack-traces']]])(
   async ([flags], { annotate }) => {
     await annotate('it starts a process');
     const program = `${import.meta.dirname}/without-inference.ts`;
-    const { stdout } = await promisify(execFile)(process.execPath, [
-      ...flags,
-      '--conditions=skein-source',
-      program,
-      flowHome().home,
-    ]);
+    const { stdout } = await promisify(execFile)(process.execPath, [...flags, program, flowHome().home]);
     expect(JSON.parse(stdout)).toEqual({
       result: ['late', ['jpy: jpy, paid', 'eur: eur, paid'], 'yes'],
       ran: ['eur', 'jpy'],

@@ -10,7 +10,7 @@ const COUNT = 40;
 /** Runs the shop until so many messages went outside, or to its end; answers what it printed last. */
 function shop(home: string, dots: number): Promise<string> {
   const program = join(import.meta.dirname, 'shop.ts');
-  const child = spawn(process.execPath, ['--conditions=skein-source', program, home, String(COUNT)], {
+  const child = spawn(process.execPath, [program, home, String(COUNT)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   let text = '';

@@ -2,9 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openFlow } from '../../../src/features/fleet/definition.ts';
-import { agent } from '../../../src/features/flow/open.ts';
-import { defineContract, Type } from '../../../src/core/protocol/index.ts';
+import { agent, defineContract, openFlow, Type } from 'skein/fleet';
 
 const home = process.argv[2]!;
 const Job = defineContract('test.event.job.v1', Type.String());

@@ -15,7 +15,7 @@ it('makes a message that kills the process a dead letter, and finishes its neigh
   await annotate('starts a real process until it survives');
   const { home } = flowHome();
   const run = () =>
-    spawnSync(process.execPath, ['--conditions=skein-source', join(import.meta.dirname, 'poison.ts'), home], {
+    spawnSync(process.execPath, [join(import.meta.dirname, 'poison.ts'), home], {
       encoding: 'utf8',
     });
   let [last, crashes] = [run(), 0];

@@ -1,7 +1,7 @@
 /** A shop whose process is killed: it prices and counts what is asked for, and notes outside under which keys it asked for a price. */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { agent, defineContract, openFlow, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, openFlow, Type } from 'skein';
 
 const Data = Type.Object({ item: Type.String(), n: Type.Integer(), sum: Type.Integer() }, { additionalProperties: false });
 const terms = { orderingKey: 'item' };

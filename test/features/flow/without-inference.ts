@@ -3,7 +3,7 @@ import inspector from 'node:inspector';
 import { syncBuiltinESMExports } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promiseHooks } from 'node:v8';
-import { agent, defineContract, openFlow, Type } from '../../../src/entry/fleet.ts';
+import { agent, defineContract, openFlow, Type } from 'skein/fleet';
 
 const counts = { hooksWhileAwaiting: 0, stacksInMap: 0, inspectorSessions: 0 };
 const Job = defineContract('job', Type.Boolean());

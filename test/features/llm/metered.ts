@@ -44,7 +44,7 @@ export async function expectStopped(app, meter, tolerance = 0.02) {
 }
 
 /** Runs `metered-fleet.ts`, and kills it while calls hang. */
-export async function crash(meter, settings, openOptions, program = ['--conditions=skein-source', FLEET_FILE]) {
+export async function crash(meter, settings, openOptions, program = [FLEET_FILE]) {
   const child = spawn(process.execPath, [...program, JSON.stringify([settings, openOptions])], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -21,9 +21,9 @@ for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MA
       mkdirSync(cwd);
       symlinkSync(join(CHECKOUT, 'node_modules'), join(root, 'node_modules'));
       symlinkSync(join(SDKS, version, 'node_modules'), join(cwd, 'node_modules'));
-      for (const path of ['src', 'package.json']) cpSync(join(CHECKOUT, path), join(cwd, path), { recursive: true });
+      for (const path of ['dist', 'package.json']) cpSync(join(CHECKOUT, path), join(cwd, path), { recursive: true });
       cpSync(join(import.meta.dirname, 'sdk-version-page.ts'), join(cwd, 'main.ts'));
-      const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', 'main.ts'], {
+      const { stdout } = await promisify(execFile)(process.execPath, ['main.ts'], {
         cwd,
         timeout: 60_000,
       });

@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { connectMemory, openMemory } from 'skein/memory';
@@ -11,6 +10,7 @@ import { skein } from '../../surfaces/cli/fake.ts';
 import { modelServer } from '../llm/model-server.ts';
 import { aiModel } from '../llm/sdks.ts';
 import { command } from './commands.ts';
+import { BIN } from '../../support/cli.ts';
 
 const texts = ({ memories }) => memories.map(({ text }) => text);
 const NOT_FOUND = { name: 'MemoryRefused', reason: 'not-found' };
@@ -145,8 +145,7 @@ it('a model extracts facts, which end earlier ones, unless there is a halt', asy
   expect((await ann.history(lyon.id)).map(({ event }) => event)).toEqual(['added', 'ended']);
   await ann.update(ghent.id, 'Lives in Bruges');
   expect(texts(await ann.search('Ghent'))).toEqual([]);
-  const bin = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
-  await promisify(execFile)(process.execPath, ['--conditions=skein-source', bin, 'halt', '--home', home]);
+  await promisify(execFile)(process.execPath, [BIN, 'halt', '--home', home]);
   await expect(ann.add('I moved again', options)).rejects.toThrow('the model was not called');
   expect(requests).toHaveLength(2);
 });

@@ -2,7 +2,7 @@
  * A program that has a memory open until its input ends. With `before` or `after`, it is killed during the n-th request of another
  * process: before the write, or after it is durable and before it is answered.
  */
-import { openMemory } from '../../../src/features/memory/index.ts';
+import { openMemory } from 'skein/memory';
 
 const [home, moment, nth] = process.argv.slice(2);
 const memory = await openMemory({ home, agent: 'agent:memory/program' });

@@ -169,13 +169,9 @@ describe('memories in two places', () => {
   it('have everything that was acknowledged after the process was killed, wherever it was', async ({ annotate }) => {
     await annotate('starts a process and kills it');
     const home = temporary('killed');
-    const child = spawn(
-      process.execPath,
-      ['--conditions=skein-source', new URL('./learner.ts', import.meta.url).pathname, home],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      },
-    );
+    const child = spawn(process.execPath, [new URL('./learner.ts', import.meta.url).pathname, home], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     let said = '';
     child.stdout.on('data', (chunk: Buffer) => {
       said += chunk.toString();

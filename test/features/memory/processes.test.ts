@@ -9,13 +9,14 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { connectMemory, openMemory, reachMemory } from '../../../src/features/memory/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { command } from './commands.ts';
+import { BIN } from '../../support/cli.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
 
 const pathOf = (relative) => new URL(relative, import.meta.url).pathname;
 
 async function holder(home, args = [], env = {}) {
-  const child = spawn(process.execPath, ['--conditions=skein-source', pathOf('holder.ts'), home, ...args], {
+  const child = spawn(process.execPath, [pathOf('holder.ts'), home, ...args], {
     stdio: ['pipe', 'pipe', 'inherit'],
     env: { ...process.env, ...env },
   });
@@ -65,7 +66,7 @@ it('serves MCP clients while a program with another environment starts, is kille
   const clients = await Promise.all(
     [0, 1].map(async () => {
       const client = new Client({ name: 'test', version: '1' });
-      const args = ['--conditions=skein-source', pathOf('../../../src/surfaces/cli/bin.ts'), 'mcp'];
+      const args = [BIN, 'mcp'];
       await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd: home, env: { SKEIN_HOME: home } }));
       onTestFinished(() => client.close());
       return client;

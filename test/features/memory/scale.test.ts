@@ -66,7 +66,7 @@ describe('a reopened memory', () => {
   it('keeps every acknowledged memory after kill -9, without reading its logs', async ({ annotate }) => {
     await annotate('starts and kills a process');
     const home = temporary('scale');
-    const child = spawn(process.execPath, ['--conditions=skein-source', join(import.meta.dirname, 'learner.ts'), home], {
+    const child = spawn(process.execPath, [join(import.meta.dirname, 'learner.ts'), home], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let output = '';

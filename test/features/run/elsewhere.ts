@@ -1,14 +1,13 @@
 /** Another machine, which is a second clone with a worker of its own; only `ssh` is left out. */
 import { dirname, join } from 'node:path';
 import { git, temporary } from './repositories.ts';
-
-const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
+import { BIN } from '../../support/cli.ts';
 
 /** The command by which the clone works for others; its agents find `WHERE=far` in their environment. */
 export function clone(of: string, before = ''): { readonly far: string; readonly machine: string } {
   const far = join(temporary('far'), 'clone');
   git(of, 'clone', '-q', of, far);
-  const node = `'${process.execPath}' --conditions=skein-source '${BIN}'`;
+  const node = `'${process.execPath}' '${BIN}'`;
   return {
     far,
     machine: `cd '${far}' && ${before} SKEIN_CACHE='${dirname(far)}/cache' WHERE=far exec ${node} worker --pass-env WHERE`,

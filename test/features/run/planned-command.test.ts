@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { splitWords } from '../../../src/shared/agents/split-words.ts';
 import { Repository } from './checks/repository.ts';
-
-const CLI = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');
+import { BIN } from '../../support/cli.ts';
 
 it.each([['claude'], ['claude', '--no-sandbox'], ['codex']])(
   'skein plan shows the arguments that the agent gets: %s %s',
@@ -30,19 +29,7 @@ it.each([['claude'], ['claude', '--no-sandbox'], ['codex']])(
       OPENAI_API_KEY: 'dummy',
     };
     const skein = (command: string) => {
-      const args = [
-        '--conditions=skein-source',
-        CLI,
-        command,
-        '-m',
-        'Write',
-        '--agent',
-        agent,
-        '--check',
-        'true',
-        '--json',
-        ...more,
-      ];
+      const args = [BIN, command, '-m', 'Write', '--agent', agent, '--check', 'true', '--json', ...more];
       return JSON.parse(execFileSync(process.execPath, args, { cwd: repository.top, env, encoding: 'utf8', stdio: 'pipe' }));
     };
     const plan = skein('plan');

@@ -2,16 +2,14 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { openFleet } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { atFileEnd } from '../../leavings.ts';
+import { BIN } from '../../support/cli.ts';
 
-const BIN = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
-
-/** Without it each start from source first loads what strips types, for the entry alone: a tenth of a second. */
+/** The compile cache that all tests share. */
 export const COMPILED: Readonly<Record<string, string>> = { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '' };
 
 export interface Event {
@@ -45,7 +43,7 @@ export function environment(top: string): Record<string, string> {
 }
 
 export function skein(top: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): Skein {
-  const child = spawn(process.execPath, ['--conditions=skein-source', BIN, ...args], {
+  const child = spawn(process.execPath, [BIN, ...args], {
     cwd: top,
     env: { ...environment(top), ...COMPILED, ...env },
     stdio: ['ignore', 'pipe', 'pipe'],

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type Fleet, openFleet, type RunRequest, type RunView } from '../../../src/entry/index.ts';
+import { type Fleet, openFleet, type RunRequest, type RunView } from 'skein';
 import { atFileEnd } from '../../leavings.ts';
 
 export function temporary(name: string): string {

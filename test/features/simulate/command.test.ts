@@ -7,8 +7,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
 import { PLANTED } from '../../runtime/simulation/reference-fleet/planted.ts';
-
-const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
+import { BIN } from '../../support/cli.ts';
 
 interface Document {
   readonly hash: string;

@@ -12,6 +12,7 @@ import { opened } from '../../features/fleet/running-fleets.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { git } from '../../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from './scene.ts';
+import { FROM_SOURCE } from '../../support/cli.ts';
 
 const TASK = { task: 't1', title: 'Add a word (needs: nothing)', text: 'USE alpha' };
 const spent = async (app) => (await app.status()).budget.total.usd;
@@ -263,7 +264,7 @@ it('finds the same run after kill -9, and repeats no reply and no cost', { timeo
     const app = await definition.open({ home: ${JSON.stringify(at('home'))} });
     await app.call(coder.contract, JSON.parse(process.argv[1]), process.argv[2]);`;
   const killed = async (data, key, isReady) => {
-    const args = ['--conditions=skein-source', '--input-type=module', '-e', program, JSON.stringify(data), key];
+    const args = ['--input-type=module', '-e', program, JSON.stringify(data), key];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
     onTestFinished(() => void child.kill('SIGKILL'));
     // It loads all of Skein from source, which on a busy machine takes most of the default time for a poll.
@@ -328,7 +329,7 @@ it('counts every cent that an agent has reported when its machine is lost', { ti
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
     ANTHROPIC_API_KEY: 'dummy',
   };
-  const child = spawn(process.execPath, ['--conditions=skein-source', '--input-type=module', '-e', program], {
+  const child = spawn(process.execPath, [FROM_SOURCE, '--input-type=module', '-e', program], {
     env,
     stdio: ['ignore', 'ignore', 'inherit'],
   });

@@ -46,7 +46,7 @@ it('erases the attachments that a killed fleet has left', { timeout: 180_000 }, 
   const program = `import { Job, team } from '${join(import.meta.dirname, 'scene.ts')}';
     const app = await team('${top}').definition.open({ home: '${at('home')}' });
     await app.forUser('ann').call(Job, ${JSON.stringify(request('t1', 'Quixobar'))});`;
-  const child = spawn(process.execPath, ['--conditions=skein-source', '--input-type=module', '-e', program], {
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
     stdio: 'inherit',
   });
   onTestFinished(() => void child.kill('SIGKILL'));

@@ -1,7 +1,7 @@
 /** A repository with a bare remote, a scripted coding agent that costs 0.25 USD for each attempt, and a fleet that calls it. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { agent, codingAgent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
+import { agent, codingAgent, defineContract, fleet, Type } from 'skein';
 import { git, repository } from '../../features/run/repositories.ts';
 
 /** Obeys the last line `USE word` of its prompt, and otherwise asks. While the file `gate` exists, it waits. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { hasOpenssl } from '../../cluster/security/certificates.ts';
 import { temporary } from '../../features/run/repositories.ts';
+import { BIN } from '../../support/cli.ts';
 
 const SOURCE = join(import.meta.dirname, '../../../src');
 const ISOLATED = [process.getuid?.() === 0 ? '-n' : '-rn', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
@@ -108,7 +109,7 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
       const settings = `{ forge: gitea, watch: { people: [ada] }, checks: [{ command: 'true', kind: build }],
       agents: { script: { command: 'echo {prompt}', price: 1 } } }`;
       const forge = { SKEIN_FORGE_URL: 'https://out.invalid', SKEIN_FORGE_REPOSITORY: 'acme/shop', SKEIN_FORGE_TOKEN: 'dummy' };
-      const { stdout, stderr } = run(['sh', '-c', script, settings, ...NODE, `${SOURCE}/surfaces/cli/bin.ts`], forge);
+      const { stdout, stderr } = run(['sh', '-c', script, settings, process.execPath, BIN], forge);
       expect(stdout + stderr).toContain('does not accept the token');
     });
   },

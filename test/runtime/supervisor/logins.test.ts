@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { removeAll } from '../../../src/runtime/embedded/paths.ts';
 import { recordCopies, recoverLogins, saveTokens } from '../../../src/runtime/embedded/supervisor/login-copies.ts';
 import { canConfine } from './confined-machine.ts';
+import { BIN } from '../../support/cli.ts';
 
 const source = (path: string) => fileURLToPath(new URL(`../../../src/${path}`, import.meta.url));
 const login = (n: number, more: object = {}) =>
@@ -23,7 +24,7 @@ function machine(files: Record<string, string>) {
   }
   const env = { PATH: `${path('bin')}:${process.env.PATH}`, HOME: path('home'), SKEIN_CACHE: path('cache') };
   const node = (cwd: string, ...args: string[]) =>
-    once(spawn(process.execPath, ['--conditions=skein-source', ...args], { cwd: path(cwd), env, stdio: 'ignore' }), 'exit');
+    once(spawn(process.execPath, args, { cwd: path(cwd), env, stdio: 'ignore' }), 'exit');
   return { path, node, read: (name: string) => JSON.stringify(JSON.parse(fs.readFileSync(path(name), 'utf8'))) };
 }
 
@@ -41,7 +42,7 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
       cwd: path('repo'),
     });
     const flags = ['-m', 'Write it', '--check', 'true', '--max-attempts', '1', '--agent', 'mine {prompt}'];
-    expect(await node('repo', source('surfaces/cli/bin.ts'), 'run', ...flags)).toEqual([0, null]);
+    expect(await node('repo', BIN, 'run', ...flags)).toEqual([0, null]);
     expect([read('home/.config/mine/auth.json'), read('home/.config/other/auth.json')]).toEqual([login(1), login(0)]);
     expect([fs.readdirSync(path('home/.config/mine')), fs.readdirSync(path('cache/sandbox/views'))]).toEqual([['auth.json'], []]);
   });

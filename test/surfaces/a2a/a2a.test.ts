@@ -6,11 +6,11 @@ import { type Client, ClientFactory, ClientFactoryOptions, JsonRpcTransportFacto
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { git, repository } from '../../features/run/repositories.ts';
+import { BIN } from '../../support/cli.ts';
 
-const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const top = repository('a2a', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
-const args = ['--conditions=skein-source', BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
+const args = [BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
 let served: ChildProcess;
 let [url, token] = ['', ''];
 let client: Client;
@@ -154,7 +154,7 @@ describe('skein a2a', () => {
       process.kill(by.pid, 'SIGCONT');
       const done = await until(id, isOver);
       expect(done.metadata!['run']).toBe('5');
-      const runs = execFileSync(process.execPath, ['--conditions=skein-source', BIN, 'runs'], { cwd: top, encoding: 'utf8' });
+      const runs = execFileSync(process.execPath, [BIN, 'runs'], { cwd: top, encoding: 'utf8' });
       expect((JSON.parse(runs) as { runs: unknown[] }).runs).toHaveLength(5);
     },
   );

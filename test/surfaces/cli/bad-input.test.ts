@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Check } from 'typebox/value';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { agent as defineAgent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
@@ -13,8 +12,7 @@ import { CALCULATOR as TESTED, git, repository, temporary } from '../../features
 import { typedHere } from '../../features/run/process.ts';
 import { belongings, call, environment, type Said, tool, write } from '../../packed/skein.ts';
 import { fleetOf, skein as inTerminal, spec, task, view } from './fake.ts';
-
-const BIN = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
+import { BIN } from '../../support/cli.ts';
 
 /** Its test takes milliseconds. */
 const CALCULATOR: Readonly<Record<string, string>> = {

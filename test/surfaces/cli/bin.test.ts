@@ -1,11 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { stripTypeScriptTypes } from 'node:module';
 import { describe, expect, test } from 'vitest';
+import { BIN } from '../../support/cli.ts';
 
-const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url);
 const call = (args: string[]): { status: number | null; stdout: string; stderr: string } =>
-  spawnSync(process.execPath, [BIN.pathname, ...args], { encoding: 'utf8', timeout: 20_000 });
+  spawnSync(process.execPath, [BIN, ...args], { encoding: 'utf8', timeout: 20_000 });
 
 /** A Node older than 22.18, where the machine has one besides the one that runs the tests. */
 const OLD = ['/usr/bin/node', '/usr/local/bin/node'].find((path) => {
@@ -47,14 +46,14 @@ describe('the program itself', () => {
   });
 
   test('the first file imports nothing before it has looked at the version', () => {
-    const source = stripTypeScriptTypes(readFileSync(BIN, 'utf8'));
+    const source = readFileSync(BIN, 'utf8');
     expect(source).not.toMatch(/^import |\?\.|\?\?|\bawait\b/m);
   });
 
   test.skipIf(OLD === undefined)(
     'an old Node (tool: a Node before 22.18) is told which one is needed, with exit 4 and no stack trace',
     () => {
-      const program = stripTypeScriptTypes(readFileSync(BIN, 'utf8')).replace(/^#!.*/, '');
+      const program = readFileSync(BIN, 'utf8').replace(/^#!.*/, '');
       const { status, stderr } = spawnSync(OLD!, ['--input-type=module', '-e', program], { encoding: 'utf8' });
       expect(status).toBe(4);
       expect(stderr).toMatch(/^skein needs Node 22\.18 or newer and found [\d.]+\. Install it from https:\/\/nodejs\.org\n$/);

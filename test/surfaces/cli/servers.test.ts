@@ -1,8 +1,8 @@
 /** How `skein mcp` and `skein a2a` report that they cannot start. */
 import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { skein } from './fake.ts';
+import { BIN } from '../../support/cli.ts';
 
 it.each([
   ['--public-url', 'nonsense'],
@@ -15,8 +15,7 @@ it.each([
 it('mcp without its package gives a JSON problem, and the text that an MCP client shows', () => {
   const hide = `import { registerHooks } from 'node:module';
     registerHooks({ resolve: (name, from, next) => next(name.replace('@modelcontextprotocol/', '$&absent-'), from) });`;
-  const bin = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');
-  const args = ['--conditions=skein-source', '--import', `data:text/javascript,${encodeURIComponent(hide)}`, bin, 'mcp'];
+  const args = ['--import', `data:text/javascript,${encodeURIComponent(hide)}`, BIN, 'mcp'];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', input: '' });
   expect([status, JSON.parse(stdout)]).toMatchObject([4, { schema: 'skein.problem.v1' }]);
   expect(stderr).toContain('npm install @modelcontextprotocol/server');

@@ -25,10 +25,10 @@ describe.skipIf(executable === undefined)('with Chromium, a page with a user tok
     });
     const running = project.start('exec skein up fleet.ts --listen 0 --access access.yaml');
     const [api] = await running.waitFor(/http:[^"]+/);
-    const token = (bodies['/token'] = (await project.run('node --conditions=skein-source print.ts')).stdout.trim());
+    const token = (bodies['/token'] = (await project.run('node print.ts')).stdout.trim());
     const code = blockOf(guide, { file: 'page.ts' }).text.replace('http://127.0.0.1:4100', api);
     const stdin = { contents: `${code}globalThis.client = client;`, resolveDir: project.directory, loader: 'ts' };
-    const bundle = await build({ stdin, bundle: true, format: 'esm', conditions: ['skein-source'], write: false });
+    const bundle = await build({ stdin, bundle: true, format: 'esm', write: false });
     bodies['/page.js'] = bundle.outputFiles[0].text;
 
     const browser = await openBrowser();

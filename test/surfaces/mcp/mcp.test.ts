@@ -5,15 +5,15 @@ import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterAll, describe, expect, it } from 'vitest';
 import { git, repository } from '../../features/run/repositories.ts';
+import { BIN } from '../../support/cli.ts';
 
-const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const top = repository('mcp', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const open: Client[] = [];
 
 async function connect(...flags: string[]): Promise<Client> {
   const client = new Client({ name: 'test', version: '1' });
   const env = { PATH: process.env.PATH!, HOME: '/nonexistent', SKEIN_CACHE: process.env.SKEIN_CACHE! };
-  const args = ['--conditions=skein-source', BIN, 'mcp', ...flags];
+  const args = [BIN, 'mcp', ...flags];
   await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd: top, env, stderr: 'inherit' }));
   open.push(client);
   return client;

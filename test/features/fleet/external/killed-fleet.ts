@@ -1,8 +1,5 @@
 /** A fleet that starts one external program and waits to be killed. Arguments: `command` or `worker`, the home, the program. */
-import { command, worker } from '../../../../src/features/fleet/external/index.ts';
-import { fleet } from '../../../../src/features/fleet/index.ts';
-import { agent } from '../../../../src/features/flow/index.ts';
-import { defineContract, Type } from '../../../../src/core/protocol/index.ts';
+import { agent, command, defineContract, fleet, Type, worker } from 'skein/fleet';
 
 const [kind, home, ...argv] = process.argv.slice(2);
 const Job = defineContract('test.intent.job.v1', Type.Object({}));

@@ -13,9 +13,9 @@ import { clone } from '../elsewhere.ts';
 import { calls, endpoint, says } from '../model-agent/endpoint.ts';
 import { skein, typedHere } from '../process.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
+import { BIN } from '../../../support/cli.ts';
 
-const BIN = new URL('../../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
-const SKEIN = `'${process.execPath}' --conditions=skein-source '${BIN}'`;
+const SKEIN = `'${process.execPath}' '${BIN}'`;
 const CHECK = ['--check', 'test ! -e bad'];
 const EDIT_CI = 'mkdir -p .github/workflows; echo "$$ $(date)" >> .github/workflows/ci.yml';
 /** `node ask.cjs VERB TEXT` is quicker than starting Skein. */
@@ -85,7 +85,7 @@ it('serves an MCP client only recall and propose, within bounds and without secr
   const env = { SKEIN_MEMORY_SOCKET: socket, SKEIN_WORKSPACE: cwd };
   const servers = [
     JSON.parse(readFileSync(config, 'utf8')).mcpServers['skein-memory'],
-    { command: process.execPath, args: ['--conditions=skein-source', BIN, 'mcp', '--run'], cwd, env },
+    { command: process.execPath, args: [BIN, 'mcp', '--run'], cwd, env },
   ];
   const clients = servers.map(() => new Client({ name: 'test', version: '1' }));
   try {

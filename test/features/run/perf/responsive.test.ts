@@ -1,12 +1,11 @@
 import { spawn } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { callHost, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
 import { CALCULATOR, repository } from '../repositories.ts';
+import { BIN } from '../../../support/cli.ts';
 
 const PRINTER = `node -e 'let n=0;const u=Date.now()+1500;(function p(){for(let i=0;i<40;i++)console.log(++n+" ".repeat(200));Date.now()<u&&setTimeout(p,2)})()'; echo "// noted" >> "$SKEIN_FILES"`;
 const TASKS = ['sum.js', 'product.js', 'a.js', 'b.js'].map((file, i) => `- [ ] Note (id: t${i}, claims: ${file})`).join('\n');
-const BIN = fileURLToPath(new URL('../../../../src/surfaces/cli/bin.ts', import.meta.url));
 
 interface Status {
   readonly lagP99Ms: number;
@@ -20,7 +19,7 @@ describe('the main loop of a host', () => {
       'skein.yaml': `checks: ["grep -q sum sum.js"]\nagents:\n  printer: { command: ${JSON.stringify(PRINTER)}, price: 0 }\n`,
       'tasks.md': `${TASKS}\n`,
     });
-    const argv = ['--conditions=skein-source', BIN, 'run', 'tasks.md', '-a', 'printer', '--max-agents', '4', '--json'];
+    const argv = [BIN, 'run', 'tasks.md', '-a', 'printer', '--max-agents', '4', '--json'];
     const child = spawn(process.execPath, argv, { cwd: top, env: process.env, stdio: ['ignore', 'pipe', 'pipe'] });
     const output = { out: '', err: '' };
     child.stdout.on('data', (chunk: Buffer) => (output.out += chunk.toString()));
