@@ -24,7 +24,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          fetch-depth: 0 # the rolling upgrade test runs the previous release
+          fetch-depth: 0 # the upgrade tests build and run earlier releases
       - uses: ./.github/actions/machine
         with:
           cache: ${{ matrix.capability }}

@@ -11,9 +11,10 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { connectFleet } from '../../src/entry/index.ts';
 import { Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
+import { RELEASES } from '../releases.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
-const RELEASE = '0a1ef3de7444';
+const RELEASE = RELEASES['0.3.0'];
 const CHECKOUT = join(import.meta.dirname, '../..');
 const INSTALLED = process.env.SKEIN_TEST_PREVIOUS;
 const hasRelease = INSTALLED !== undefined || spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;

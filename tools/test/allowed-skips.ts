@@ -5,6 +5,8 @@ export interface AllowedSkip {
 }
 
 const NOT_ROOT = '[not root] ';
+/** A test against an earlier release must run, even in a suite whose other tests may be skipped. */
+const UPGRADE_TEST = /SKEIN_TEST_RELEASED|the git history/;
 
 /** Throws on a line without a reason. A line that begins with `[not root] ` counts only for an ordinary user. */
 export function allowedSkips(text: string, isRoot: boolean = process.getuid?.() === 0): readonly AllowedSkip[] {
@@ -21,5 +23,6 @@ export function allowedSkips(text: string, isRoot: boolean = process.getuid?.() 
 }
 
 export function reasonFor(fullName: string, allowed: readonly AllowedSkip[]): string | null {
+  if (UPGRADE_TEST.test(fullName)) return null;
   return allowed.find((each) => fullName.startsWith(each.prefix))?.reason ?? null;
 }

@@ -22,4 +22,4 @@ runs:
           ~/.cache/skein-ci*
           ~/.npm
           /var/tmp/skein-test-agents
-        key: ${{ inputs.cache }}-${{ hashFiles('.ci/tools.sh', 'package-lock.json', 'test/real/install-agents.ts') }}
+        key: ${{ inputs.cache }}-${{ hashFiles('.ci/tools.sh', 'test/releases.txt', 'package-lock.json', 'test/real/install-agents.ts') }}

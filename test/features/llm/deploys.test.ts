@@ -10,6 +10,7 @@ import * as openaiAgents from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { replayFlow } from '../../../src/features/flow/index.ts';
+import { RELEASES } from '../../releases.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { askedIn, eventually, lines, site } from './chat-client.ts';
 import { CASES, deployed, leaveWaiting, RELEASE_CASES } from './deploys.ts';
@@ -17,7 +18,7 @@ import * as inline from './inline-tools.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
 
-const RELEASE = '94bb19b79402';
+const RELEASE = RELEASES['0.4.0'];
 const CHECKOUT = join(import.meta.dirname, '../../..');
 const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;
 
