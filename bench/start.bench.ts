@@ -1,50 +1,94 @@
 /** CPU time of commands that do next to nothing, with a warm compile cache. Baseline in each round: an empty Node process. */
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { agent, defineContract, fleet, Type } from '../src/entry/fleet.ts';
 import { compiled, run } from '../tools/bench/command.ts';
+import { loadedFiles } from '../tools/bench/loaded-files.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { smallPackage, temporary } from '../tools/bench/repositories.ts';
+import { git, smallPackage, temporary } from '../tools/bench/repositories.ts';
 
-const ROUNDS = 11;
+interface Program {
+  readonly name: string;
+  readonly args: readonly string[];
+  /** Called before each round. */
+  readonly directory: () => string;
+  readonly exit?: number;
+  readonly ratio: number;
+}
+
+const ROUNDS = 7;
+/** The shell counts CPU time in ticks of 10 ms, which is too coarse for one empty process. */
+const EMPTY_STARTS = 10;
+const FILES_MAX = 100;
 
 export default async function startBench(): Promise<readonly Measurement[]> {
   const home = temporary('start');
   try {
-    const bin = compiled();
-    const top = smallPackage(home, 'true');
     const env = { ...process.env, SKEIN_CACHE: join(home, 'cache'), NODE_COMPILE_CACHE: join(home, 'compiled') };
-    await run([process.execPath, bin, 'run', '--json'], top, env); // so that `status` and `verify` have a run to read
-    const empty = join(home, 'empty');
-    const both = join(home, 'both');
-    for (const directory of [empty, both]) mkdirSync(directory);
-    const withFleet = smallPackage(both, 'true');
-    await run([process.execPath, bin, 'run', '--json'], withFleet, env);
-    await leaveStoppedFleet(join(withFleet, '.skein'));
-    const commands = [
-      ...['--version', 'help', 'status', 'verify'].map((command) => ({ command, cwd: top, exit: 0, where: '' })),
-      { command: 'status', cwd: empty, exit: 4, where: ' in an empty directory' },
-      { command: 'status', cwd: withFleet, exit: 0, where: ' with a run and a stopped fleet' },
-    ];
-    const programs = [{ args: ['-e', '0'], cwd: top, exit: 0 }, ...commands.map((one) => ({ ...one, args: [bin, one.command] }))];
+    const programs = await preparePrograms(home, env);
+    const emptyNodes = ['sh', '-c', '"$0" -e 0; '.repeat(EMPTY_STARTS), process.execPath];
+
+    const baseline: number[] = [];
     const samples = programs.map((): number[] => []);
     for (let round = 0; round <= ROUNDS; round++) {
-      for (const [index, { args, cwd, exit }] of programs.entries()) {
-        const done = await run([process.execPath, ...args], cwd, env);
+      if (round > 0) baseline.push(((await run(emptyNodes, home, env)).cpuSeconds * 1000) / EMPTY_STARTS);
+      for (const [index, { args, directory, exit = 0 }] of programs.entries()) {
+        const done = await run([process.execPath, ...args], directory(), env);
         if (done.exitCode !== exit) throw new Error(`node ${args.join(' ')} exited with ${done.exitCode}: ${done.stderr}`);
         if (round > 0) samples[index]!.push(done.cpuSeconds * 1000); // the first round fills the compile cache
       }
     }
-    return commands.map(({ command, where }, index) => ({
-      name: `CPU time of \`skein ${command}\`${where}`,
-      unit: 'ms',
-      samples: samples[index + 1]!,
-      baseline: { name: 'empty Node', samples: samples[0]! },
-      target: { ratio: 5 },
-    }));
+
+    const files = programs
+      .filter(({ exit }) => exit === undefined)
+      .map(({ args, directory }) => loadedFiles(args, directory(), env).length);
+    return [
+      ...programs.map(({ name, ratio }, index) => ({
+        name: `CPU time of ${name}`,
+        unit: 'ms',
+        samples: samples[index]!,
+        baseline: { name: 'empty Node', samples: baseline },
+        target: { ratio },
+      })),
+      { name: 'Most files that one of them loads', unit: '', samples: [Math.max(...files)], target: { value: FILES_MAX } },
+    ];
   } finally {
     rmSync(home, { recursive: true, force: true });
   }
+}
+
+async function preparePrograms(home: string, env: NodeJS.ProcessEnv): Promise<Program[]> {
+  const bin = compiled();
+  const newDirectory = (): string => mkdtempSync(join(home, 'project-'));
+  const withRun = smallPackage(newDirectory(), 'true');
+  const withFleet = smallPackage(newDirectory(), 'true');
+  for (const top of [withRun, withFleet]) await run([process.execPath, bin, 'run', '--json'], top, env);
+  await leaveStoppedFleet(join(withFleet, '.skein'));
+
+  const trivial = (): string => {
+    const top = newDirectory();
+    writeFileSync(join(top, 'a.txt'), top); // so that no result is cached
+    git(top, 'init', '-q');
+    git(top, 'add', '.');
+    git(top, 'commit', '-q', '-m', 'base');
+    writeFileSync(join(top, 'b.txt'), 'b');
+    return top;
+  };
+  const status = { args: [bin, 'status'], ratio: 5 };
+  const task = ['-m', 'Edit', '--agent', 'echo b > a.txt'];
+  return [
+    ...['--version', 'help', 'status', 'verify'].map((command) => ({
+      name: `\`skein ${command}\``,
+      args: [bin, command],
+      directory: () => withRun,
+      ratio: 5,
+    })),
+    { ...status, name: '`skein status` in an empty directory', directory: newDirectory, exit: 4 },
+    { ...status, name: '`skein status` with a run and a stopped fleet', directory: () => withFleet },
+    { name: 'importing `skein/fleet`', args: ['-e', "import('skein/fleet')"], directory: () => import.meta.dirname, ratio: 6 },
+    { name: 'a trivial `skein check`', args: [bin, 'check', '--check', 'true'], directory: trivial, ratio: 28 },
+    { name: 'a trivial `skein run`', args: [bin, 'run', ...task, '--check', 'true'], directory: trivial, ratio: 45 },
+  ];
 }
 
 async function leaveStoppedFleet(home: string): Promise<void> {

@@ -1,12 +1,10 @@
 /** One node of the `remote-members` benchmark, with its HTTP server. Leases and limits have their defaults. */
 import type * as Skein from '../../src/entry/index.ts';
 import type * as Cli from '../../src/surfaces/cli/index.ts';
-import type * as Http from '../../src/surfaces/http/index.ts';
 import { load, machineMs, type NodeSettings, serveOrders, SWITCH, VOTE } from './workload.ts';
 
 const { agent, defineContract, fleet, Type } = await load<typeof Skein>('entry/index');
-const { processSurface } = await load<typeof Cli>('surfaces/cli/index');
-const { openAccess, serveApi } = await load<typeof Http>('surfaces/http/index');
+const { main, processSurface } = await load<typeof Cli>('surfaces/cli/index');
 
 const { clockMs, ...place } = JSON.parse(process.argv[2]!) as NodeSettings;
 const QUORUM = 0.95;
@@ -17,16 +15,12 @@ const Vote = defineContract(VOTE, Type.Object({ round: Type.Integer() }), { resu
 
 const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
 const app = await fleet({ name: 'bench', agents: [idle] }).open({ ...place, partitions: 1, clock: () => machineMs() + clockMs });
-const { home } = place;
-const access = await openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false });
-const { origin } = await serveApi({
-  surface: processSurface(),
-  home,
-  host: '127.0.0.1',
-  port: 0,
-  access,
-  onError: console.error,
+const printed = await new Promise<string>((write) => {
+  const surface = processSurface();
+  const stdout = { ...surface.stdout, write };
+  void main(['console', '--home', place.home, '--json'], { ...surface, env: {}, stdout, onSignal: () => () => {} });
 });
+const { origin } = new URL((JSON.parse(printed) as { url: string }).url);
 
 const ORDERS = {
   origin: () => origin,

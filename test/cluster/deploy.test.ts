@@ -236,7 +236,10 @@ it('lists every package of a production install in the SBOM, with its hash and l
   const installed = Object.entries(JSON.parse(read('package-lock.json')).packages)
     .filter(([path, { dev, devOptional }]) => path !== '' && !dev && !devOptional)
     .map(([path, { name = path.split('node_modules/').at(-1), version }]) => `${name}@${version}`);
-  expect(installed).toContain(`yaml@${JSON.parse(read('package.json')).dependencies.yaml}`);
-  expect(new Set(sbom.components.map((one) => one['bom-ref']))).toEqual(new Set(installed));
+  expect(installed).toContain(`ws@${JSON.parse(read('package.json')).dependencies.ws}`);
+  const bundled = read('dist/licenses.txt').match(/(?<=^== )\S+@\S+$/gm);
+  const isUnused = (id) => /^(?:minimist|copy-anything)@/.test(id); // declared by a bundled package, and never imported
+  const listed = sbom.components.map((one) => one['bom-ref']).filter((id) => !isUnused(id));
+  expect(new Set(listed)).toEqual(new Set([...installed, ...bundled]));
   for (const one of sbom.components) expect([one.hashes.length, one.licenses.length], one.name).not.toContain(0);
 });

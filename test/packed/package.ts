@@ -4,6 +4,7 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rm
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { BUNDLED_PACKAGES } from '../../tools/build/packages.ts';
 import { git, temporary } from '../features/run/repositories.ts';
 import { SOAK } from '../seeds.ts';
 
@@ -12,9 +13,9 @@ const NPM_MS_MAX = 900_000; // an install from git fetches the build tools and b
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];
-const BUILD_TOOLS = ['hash-wasm', 'node', 'typescript', '@types/node'];
+const BUILD_TOOLS = ['hash-wasm', 'node', 'typescript', '@types/node', ...BUNDLED_PACKAGES];
 /** The code that the build runs or bundles. */
-const BUILD_SOURCES = ['tools/pack*', 'tools/console*', 'src/surfaces/console/page', ':!*.test.ts'];
+const BUILD_SOURCES = ['tools/build*', 'tools/pack*', 'tools/console*', 'src/surfaces/console/page', ':!*.test.ts'];
 const IMPORT = "(^(import|export|[}]).* from |^@?import |import[(])'[^']+'";
 
 export interface Installed {

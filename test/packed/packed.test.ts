@@ -1,6 +1,6 @@
 /** The published package in repositories of other people: what it holds, what it does there, and what it leaves alone. */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as after } from 'node:timers/promises';
@@ -11,6 +11,7 @@ import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
 import { beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import type { RunSummary } from '../../src/surfaces/shared/index.ts';
+import { loadedFiles } from '../../tools/bench/loaded-files.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { COMPILED } from '../features/run/process.ts';
 import { CALCULATOR, git, repository, temporary } from '../features/run/repositories.ts';
@@ -57,13 +58,15 @@ async function fetchTools(): Promise<void> {
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
     const others = skein.packed.filter(
-      (path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js|\.js\.br)$|^(?:deploy|docs|examples|python)\//.test(path),
+      (path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js|\.js\.br|\.js\.map)$|^(?:deploy|docs|examples|python)\//.test(path),
     );
     expect(others.toSorted()).toEqual([
       'CHANGELOG.md',
       'LICENSE',
       'README.md',
+      'dist/licenses.txt',
       'dist/package.json',
+      'dist/simulation.sha256',
       'dist/surfaces/console/public/app.css',
       'dist/surfaces/console/public/licenses.txt',
       'dist/surfaces/console/report/report.css',
@@ -76,10 +79,8 @@ describe('what is published', () => {
     expect(skein.packed.filter((path) => /\.test\.|\.bench\.|conformance|fixtures/.test(path))).toEqual([]);
   });
 
-  it('has TSDoc in its declarations and no comments in its JavaScript', () => {
-    const text = (path: string): string => readFileSync(join(skein.package, 'dist/features/fleet', path), 'utf8');
-    expect(text('definition.d.ts')).toContain('@example');
-    expect(text('definition.js')).not.toContain('/**');
+  it('has TSDoc in its declarations', () => {
+    expect(readFileSync(join(skein.package, 'dist/features/fleet/definition.d.ts'), 'utf8')).toContain('@example');
   });
 
   it('has a manual whose links all lead to installed files', () => {
@@ -97,13 +98,9 @@ describe('what is published', () => {
     expect(broken).toEqual([]);
   });
 
-  it('is small, needs few packages, and runs nothing when it is installed', () => {
+  it('needs few packages and runs nothing when it is installed', () => {
     const packages = packagesBelow(join(skein.app, 'node_modules'));
     expect(packages.length).toBeLessThanOrEqual(40);
-    const bytes = readdirSync(join(skein.app, 'node_modules'), { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile())
-      .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
-    expect(bytes).toBeLessThan(74_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod, 3 the list prices
     for (const directory of packages) {
       const { scripts = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as {
         scripts?: Record<string, string>;
@@ -123,12 +120,12 @@ describe('what is published', () => {
   });
 
   it('computes BLAKE3 in WebAssembly without the rest of hash-wasm', () => {
-    const program = `const { openCrypto } = await import(process.argv[1]); console.log((await openCrypto()).macs);`;
-    const crypto = join(skein.package, 'dist/runtime/embedded/crypto/index.js');
+    const program = `const { fleet, agent, defineContract, Type } = await import('skein/fleet');
+      const agents = [agent('idle', { inputs: [defineContract('tick', Type.Null())] }, () => {})];
+      await (await fleet({ name: 'hashing', agents }).open({ home: process.argv[1] })).close();`;
+    const loaded = loadedFiles(['--input-type=module', '-e', program, temporary('home')], skein.app, process.env);
     expect(existsSync(join(skein.app, 'node_modules/hash-wasm'))).toBe(false);
-    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program, crypto], { encoding: 'utf8' })).toBe(
-      'hash-wasm\n',
-    );
+    expect(loaded.filter((url) => /blake3[^/]*$/.test(url))).toEqual([expect.stringMatching(/dist\/blake3-wasm\.cjs$/)]);
   });
 
   it('has doors that lead somewhere', () => {

@@ -14,9 +14,8 @@ import { Visitor } from 'rolldown/utils';
 import { bridgedEntries } from './bridges.ts';
 import { assertNoCycle, groupModules, SEPARATOR } from './chunks.ts';
 import { programEntries, publicEntries } from './entries.ts';
+import { BUNDLED_PACKAGES } from './packages.ts';
 
-/** Each consists of many small files that common commands load. Decision 134 has their cost. */
-const BUNDLED_PACKAGES = /^(?:typebox|yaml|hono|superjson|commonmark|smol-toml)(?:\/|$)/;
 /** These register the schema validator. Any other module is loaded only where one of its exports is used. */
 const SIDE_EFFECTS = /\/(?:runtime\/embedded\/(?:schema-library|index)|entry\/contracts-and-errors)\.ts$/;
 
@@ -36,6 +35,7 @@ export async function writeBundle(): Promise<string[]> {
     input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
     platform: 'node',
     tsconfig: false,
+    transform: { target: 'node22.18' },
     external: isExternal,
     treeshake: { moduleSideEffects: (id) => SIDE_EFFECTS.test(id) },
     optimization: { inlineConst: false },
@@ -61,7 +61,10 @@ const chunksIn = ({ output }: RolldownOutput): OutputChunk[] => output.filter((f
 
 function isExternal(specifier: string, importer: string | undefined): boolean {
   if (importer === undefined || specifier.startsWith('.') || isAbsolute(specifier)) return false;
-  return isBuiltin(specifier) || !(BUNDLED_PACKAGES.test(specifier) || relative('.', importer).includes('node_modules/'));
+  return (
+    isBuiltin(specifier) ||
+    !(BUNDLED_PACKAGES.includes(specifier.replace(/\/.*/, '')) || relative('.', importer).includes('node_modules/'))
+  );
 }
 
 /** Gives each module the `import.meta.url` that it would have as a file of its own, so that paths relative to it hold. */

@@ -16,7 +16,7 @@ export async function buildIfStale(): Promise<void> {
   writeFileSync(STAMP, inputs);
 }
 
-export function hashInputs(): string {
+function hashInputs(): string {
   const sources = sourceFiles('**/*.*').map((file) => `src/${file}`);
   const tools = globSync('tools/{build,console}/*').toSorted();
   const hash = createHash('sha256');

@@ -8,7 +8,6 @@ export function packageFolders(files: readonly string[]): string[] {
   return [...new Set(files.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []))].toSorted();
 }
 
-/** `tools/sbom.ts` reads the headings. */
 export function collectLicenses(files: readonly string[]): string {
   return packageFolders(files)
     .map((folder) => {

@@ -3,6 +3,7 @@
  * (test/tools/rules.test.ts).
  */
 import { posix } from 'node:path';
+import { BUNDLED_PACKAGES } from '../build/packages.ts';
 import { findOwner } from '../test/capabilities.ts';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
 import { INFERENCE_HOOK, isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
@@ -427,7 +428,9 @@ const dependencies: Rule = {
           .split('/')
           .slice(0, specifier.startsWith('@') ? 2 : 1)
           .join('/');
-        const isBundled = each.path.startsWith('src/surfaces/console/page/') && manifest.devDependencies?.[name] !== undefined;
+        const isBundled =
+          (each.path.startsWith('src/surfaces/console/page/') || BUNDLED_PACKAGES.includes(name)) &&
+          manifest.devDependencies?.[name] !== undefined;
         if (name !== 'skein' && !runtime.has(name) && !isBundled)
           findings.push(
             each.finding(line, `imports ${name}, which users do not get: add it to dependencies with a decision, or do without`),
