@@ -7,5 +7,5 @@ type Library = ReturnType<Parameters<typeof provideValidatorLibrary>[0]>;
 
 let library: Library | undefined;
 export const schemaLibrary = (): Library =>
-  (library ??= createRequire(import.meta.url)(`./validator${extname(import.meta.url)}`) as Library);
+  (library ??= createRequire(import.meta.url)(`./validator${extname(import.meta.filename)}`) as Library);
 provideValidatorLibrary(schemaLibrary);
