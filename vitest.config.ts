@@ -45,7 +45,7 @@ export default defineConfig({
           pool: 'threads',
           isolate: false,
           include: ['src/**/*.test.ts'],
-          exclude: [...MACHINE],
+          exclude: [...MACHINE, ...SLOW],
           testTimeout: 30_000,
         },
       },

@@ -3,7 +3,7 @@
  *
  * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
  * - `npm test -- smoke`: the gate's few tests against real programs.
- * - `npm test -- full [CAPABILITY...]`: what the gate leaves out. After an interruption, the same command continues.
+ * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the same command continues.
  * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with `short` first, with few fixed seeds.
  *
  * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script names what had failed or was running.
@@ -64,7 +64,7 @@ function selectFull(args: readonly string[]): Selection {
     console.log(`continuing an interrupted run: ${files.length - remaining.length} of ${files.length} files have passed`);
   return {
     args: [MORE_WORKERS, ...args.filter(isOption), ...remaining],
-    env: { SKEIN_TEST_PROGRESS: PROGRESS_FILE },
+    env: { SKEIN_TEST_TIER: 'full', SKEIN_TEST_PROGRESS: PROGRESS_FILE },
     onFinished: () => forgetProgress(files),
   };
 }

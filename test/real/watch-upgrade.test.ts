@@ -24,13 +24,7 @@ it.skipIf(!hasGitea || released === undefined)(
     const gate = `${mkdtempSync('/var/tmp/skein-gate-')}/open`;
     onTestFinished(() => rmSync(gate.replace('/open', ''), { recursive: true }));
     const flags = '--max-attempts 1 --max-cost-day 100 --drain-seconds 1';
-    using site = await watched(
-      'upgrade',
-      'merge: approved',
-      flags,
-      { 'agent.sh': agent(gate) },
-      `env -u NODE_OPTIONS ${released}`,
-    );
+    using site = await watched('upgrade', 'merge: approved', flags, { 'agent.sh': agent(gate) }, released);
     const { repository, maintainer, project } = site;
     const pullNumber = async (ticket) => (await site.pullOf(ticket)).number;
     const approve = async (ticket) => repository.review(maintainer, await pullNumber(ticket), 'APPROVED', '');

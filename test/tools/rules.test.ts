@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readRepository, RepositoryFile } from '../../tools/tidy/files.ts';
 import { RULES } from '../../tools/tidy/rules.ts';
 import { tokenize } from '../../tools/tidy/tokens.ts';
+import { tiered } from '../seeds.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -496,8 +497,9 @@ describe('tidy', () => {
     expect(findings('exports', files)).toEqual([]);
   });
 
-  it('reads every file of this repository without losing count of its brackets', () => {
-    const unbalanced = readRepository(root).filter((file) => {
+  it('reads the files of this repository without losing count of its brackets', () => {
+    const sample = readRepository(root).filter((_, index) => index % tiered(20, 1) === 0);
+    const unbalanced = sample.filter((file) => {
       const count = (bracket: string): number =>
         file.tokens.filter(({ kind, text }) => kind === 'punctuator' && text === bracket).length;
       return file.isCode && (count('{') !== count('}') || count('(') !== count(')') || count('[') !== count(']'));

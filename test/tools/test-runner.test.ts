@@ -20,12 +20,13 @@ describe('npm test', () => {
   beforeAll(() => {
     project = mkdtempSync(join(tmpdir(), 'skein-tests-'));
     symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
-    const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'vitest.config.ts'];
+    const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'test/support/build.ts', 'vitest.config.ts'];
     for (const file of ['tools/test.ts', 'tools/test', ...setUp]) {
       cpSync(join(root, file), join(project, file), { recursive: true });
     }
     mkdirSync(join(project, 'src/runtime/embedded'), { recursive: true });
     writeFileSync(join(project, 'src/runtime/embedded/schema-library.ts'), ''); // what every test is set up with checks no schema here
+    writeFileSync(join(project, 'tools/build.ts'), '');
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
     writeFileSync(join(project, 'test/allowed-skips.txt'), 'geese > fly with pnpm # only where pnpm is installed\n');
     writeFileSync(

@@ -26,6 +26,7 @@ export const SLOW: readonly string[] = [
   'test/features/llm/*.test.ts',
   'test/{features/fleet,surfaces/cli}/project/*.test.ts',
   'examples/{cost,memory}/main.test.ts',
+  'src/features/memory/core/steps-at-scale.test.ts',
   'src/features/run/goals/health/health.test.ts',
   'src/features/run/goals/lint/lint.test.ts',
   'src/features/run/goals/mutants/mutants.test.ts',
@@ -35,7 +36,7 @@ export const SLOW: readonly string[] = [
   'test/operations/run-reader.test.ts',
   'test/operations/ledger/{logs,postmortem,verify-since}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
-  'test/features/memory/{aged,configurations,for-user,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',
+  'test/features/memory/{aged,configurations,for-user,forget,forget-runs,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',
   'test/features/fleet/mesh/{absent,act,cascade,duplicates,enrolment,functions,handlers,join,keys,person,remote,reports,verbs}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
@@ -43,7 +44,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/model-agent/servers.test.ts',
   'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,cost-pool,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,merges,pull-request-rewrites,pull-requests,remembered-limits,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
-  'test/features/run/checks/{activities,changes,cli-projects,dependencies,known-failures,postinstall,private-copies,strength}.test.ts',
+  'test/features/run/checks/{activities,changes,cli-projects,dependencies,guides,known-failures,ordinary-repositories,postinstall,private-copies,strength,unconfigured}.test.ts',
   'test/features/run/evidence/{candidates,reproduction,requirements,revisions}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',
@@ -131,7 +132,9 @@ export function listTestFiles(): string[] {
   return globSync('{src,test,examples}/**/*.test.ts', { exclude: ['test/fixtures/**', '**/node_modules'] }).toSorted();
 }
 
-/** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate may skip for a missing tool. */
+/** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate shortens or may skip. */
 export function isInFullTier(file: string): boolean {
-  return [...SLOW, ...LONG].some((glob) => matchesGlob(file, glob)) || /\.(?:skipIf|runIf)\(/.test(readFileSync(file, 'utf8'));
+  return (
+    [...SLOW, ...LONG].some((glob) => matchesGlob(file, glob)) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'))
+  );
 }

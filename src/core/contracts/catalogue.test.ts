@@ -5,6 +5,7 @@ import * as fleet from './fleet.ts';
 import * as all from './index.ts';
 import * as mesh from './mesh.ts';
 import * as system from './system.ts';
+import { tiered } from '../../../test/seeds.ts';
 
 const contracts = catalogue().list();
 
@@ -200,8 +201,8 @@ describe('the catalogue', () => {
   });
 
   it('lets a contract gain an optional field without a new version, and never lose a required one', () => {
-    // Every third, without those of long texts: they are of the same few forms.
-    const few = contracts.filter(({ domain }) => domain !== 'memory').filter((_, i) => i % 3 === 2);
+    // A sample, without those of long texts: they are of the same few forms.
+    const few = contracts.filter(({ domain }) => domain !== 'memory').filter((_, i) => i % tiered(24, 3) === 2);
     for (const { type, schema, ...terms } of few) {
       const { properties, required = [] } = schema as unknown as { properties: Record<string, object>; required?: string[] };
       const grown = { ...schema, properties: { ...properties, added_later: { type: 'string', maxLength: 8 } } };

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { callAt, embeddedClock } from './clock.ts';
+import { tiered } from '../../../test/seeds.ts';
 
 describe('the embedded clock', () => {
   let wall = 0;
@@ -82,7 +83,7 @@ describe('callAt', () => {
   it('waits for more than 2^31 ms', () => {
     const start = Date.now();
     let wokenAt = 0;
-    const delay = 2 ** 31 * 2.5;
+    const delay = tiered(2 ** 31 + 1, 2 ** 31 * 2.5);
     callAt(Date.now, start + delay, () => (wokenAt = Date.now()));
     vi.advanceTimersByTime(delay - 1);
     expect(wokenAt).toBe(0);

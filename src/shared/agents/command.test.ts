@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { work } from '../../core/contracts/index.ts';
 import { expandCommand, failureText, fillPlaceholders, promptText, commandVariables, type CommandValues } from './command.ts';
 import { placeholderInCode, placeholderNotes, shellLine } from './shell-line.ts';
+import { tiered } from '../../../test/seeds.ts';
 
 const values = (over: Partial<CommandValues>): CommandValues => ({
   task: '',
@@ -68,7 +69,7 @@ describe('a value never becomes shell text', () => {
           expect(seen).toBe(texts.map((text) => `${Buffer.from(text.replaceAll('\0', '')).toString('utf8')}\x1e`).join(''));
         }
       }),
-      { numRuns: 15 },
+      tiered({ numRuns: 4, seed: 1 }, { numRuns: 15 }),
     );
   });
 

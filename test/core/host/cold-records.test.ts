@@ -5,14 +5,14 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { openHost } from '../../../src/platform/open-host.ts';
 import type { ColdActor, RecordQuery } from '../../../src/core/ports/index.ts';
-import { scaled } from '../../seeds.ts';
+import { scaled, tiered } from '../../seeds.ts';
 import { Loose, SmallWorld } from './world.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-cold-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 describe('a read of cold records', () => {
-  it.each(Array.from({ length: scaled(10, 500) }, (_, seed) => seed))(
+  it.each(Array.from({ length: scaled(tiered(3, 10), 500) }, (_, seed) => seed))(
     'is answered in order, with all writes up to the answer (seed %i)',
     (seed) => {
       const random = seededRandom(`cold ${seed}`);

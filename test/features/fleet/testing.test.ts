@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import support from '../../../examples/support-desk/fleet.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { scaled } from '../../seeds.ts';
+import { scaled, tiered } from '../../seeds.ts';
 
 const Job = defineContract('job', Type.Object({ n: Type.Integer() }));
 const Done = defineContract('done', Type.Object({ n: Type.Integer() }));
@@ -22,7 +22,7 @@ it('gives every input one output under crashes, duplicates and delays, and repea
     await app.settled();
     expect(await numbers(app)).toEqual([102, 104, 106]);
   };
-  const runs = await simulateFleet(definition, { seeds: scaled(25, 1000) }, scenario);
+  const runs = await simulateFleet(definition, { seeds: scaled(tiered(12, 25), 1000) }, scenario);
   expect(Math.min(...runs.map(({ elapsedMs }) => elapsedMs))).toBeGreaterThanOrEqual(3 * 86_400_000);
   expect(runs.filter(({ crashes }) => crashes > 0).length).toBeGreaterThan(5);
   expect(runs.filter(({ duplicates }) => duplicates > 0).length).toBeGreaterThan(5);

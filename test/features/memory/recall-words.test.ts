@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { porter } from '../../../src/features/memory/io/recall/stem.ts';
 import { engram, searchIn } from './recall-index.ts';
+import { tiered } from '../../seeds.ts';
 
 async function found(texts: readonly string[], text: string) {
   const answer = await searchIn(texts.map((each, i) => engram(i + 1, each)))({ text });
@@ -116,7 +117,7 @@ it('treats any text as text, and finds a memory by its own text', async () => {
       expect(memory.RecalledEvent.explain(answer)).toEqual([]);
       expect(answer.found).toHaveLength(1);
     }),
-    { seed: 21, numRuns: 300 },
+    { seed: 21, numRuns: tiered(40, 300) },
   );
 });
 

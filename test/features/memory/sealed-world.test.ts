@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { PLANTED, sealedWorld } from './sealed-world.ts';
+import { tiered } from '../../seeds.ts';
 
-const SEEDS = Math.max(4, Number(process.env['SKEIN_SEEDS'] ?? 0) / 2);
+const SEEDS = Math.max(tiered(1, 4), Number(process.env['SKEIN_SEEDS'] ?? 0) / 2);
 
 describe('a sealed federation on hosts that fail', () => {
   it(`is read by its members alone, in ${SEEDS} seeds`, () => {

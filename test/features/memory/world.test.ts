@@ -1,8 +1,9 @@
 /** SKEIN_SEEDS=1000 runs more of them. */
 import { describe, expect, it } from 'vitest';
 import { memoryWorld, PLANTED, type Planted } from './world.ts';
+import { tiered } from '../../seeds.ts';
 
-const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 8);
+const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(3, 8));
 const TRIED = 60;
 
 describe('agents on hosts that fail', () => {

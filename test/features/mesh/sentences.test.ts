@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { isChange } from '../../../src/features/mesh/natural-language/calls.ts';
 import { nearestCommands, parseSentence } from '../../../src/features/mesh/natural-language/grammar.ts';
 import { listTargets } from '../../../src/compat/mesh/natural-language/references.ts';
-import { scaled, SEED } from '../../seeds.ts';
+import { scaled, SEED, tiered } from '../../seeds.ts';
 import { NO, REFUSED, UNDERSTOOD, YES } from './sentences-table.ts';
 
 function meaningOf(sentence) {
@@ -47,7 +47,7 @@ test('a negation or an unknown qualifier never leaves a change or a confirmation
     const { kind, calls } = parseSentence(altered);
     if (kind === 'calls') expect(JSON.stringify(calls), altered).toContain(inserted);
   });
-  fc.assert(property, { seed: Number(SEED), numRuns: scaled(3_000, 100_000) });
+  fc.assert(property, { seed: Number(SEED), numRuns: scaled(tiered(300, 3_000), 100_000) });
 });
 
 test('long and repetitive sentences are refused', () => {

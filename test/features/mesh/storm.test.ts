@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { PLANTED } from './planted.ts';
 import { storm } from './storm.ts';
+import { tiered } from '../../seeds.ts';
 
-const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 3);
+const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(1, 3));
 
 describe('a mesh in a storm', () => {
   it('answers every operation, invents no commit, does none twice and loses no conflict', () => {

@@ -8,7 +8,7 @@ import { readCommit, writeTemporaryCommit } from '../../../src/shared/workspace/
 import { looseObject, writeObject } from '../../../src/shared/workspace/repository/loose-object.ts';
 import { objectStoreOptions } from '../../../src/shared/workspace/repository/merge-commits.ts';
 import { editTree } from '../../../src/shared/workspace/repository/trees.ts';
-import { scaled } from '../../seeds.ts';
+import { scaled, tiered } from '../../seeds.ts';
 import { git, repository } from './repositories.ts';
 
 const io = { exec: direct };
@@ -104,7 +104,7 @@ it.for(['a.md', 'a.list', 'a.js'])(
   async (path, { annotate }) => {
     await annotate('each step is a merge by real git');
     const block = (id) => (path === 'a.js' ? `// doc\nf${id} {\n}\n\n` : `- ${id}\n`);
-    for (let seed = 0; seed < scaled(4, 150); seed += 1) {
+    for (let seed = 0; seed < scaled(tiered(1, 4), 150); seed += 1) {
       const random = seededRandom(`${path} ${seed}`);
       const ids = ['y', 'z'];
       const commits = [await commit(root, { [path]: ids.map(block).join('') })];

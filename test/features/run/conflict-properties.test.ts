@@ -6,10 +6,10 @@ import { describe, expect, it } from 'vitest';
 import { work } from '../../../src/core/contracts/index.ts';
 import { canonicalJson, seededRandom } from '../../../src/core/kernel/index.ts';
 import { WorkActor } from '../../../src/features/run/core/index.ts';
-import { scaled } from '../../seeds.ts';
+import { scaled, tiered } from '../../seeds.ts';
 import { task as taskSpec } from './routing/scripted-pool.ts';
 
-const SEEDS = scaled(25, 2000);
+const SEEDS = scaled(tiered(8, 25), 2000);
 /** Insertions in the first two can be combined. Any two changes of another file conflict. */
 const FILES = ['CHANGES.md', 'index.js', 'x.js', 'y.js', 'z.js'];
 const MARKER = '<<<';

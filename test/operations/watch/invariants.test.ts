@@ -1,10 +1,10 @@
 /** Seeded sequences of people's actions against the invariants in `checker.ts`. SKEIN_CHAOS_SEED selects other sequences. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { scaled, SEED } from '../../seeds.ts';
+import { scaled, SEED, tiered } from '../../seeds.ts';
 import { ACTIONS } from './people.ts';
 import { World } from './world.ts';
 
-const SEQUENCES = scaled(150, 10_000);
+const SEQUENCES = scaled(tiered(20, 150), 10_000);
 const ACTIONS_PER_SEQUENCE = 60;
 const STATUSES = [
   'working',
@@ -52,7 +52,8 @@ test('whatever people do, the invariants hold, and every active ticket merges in
     for (const name of world.seen) seen.add(name);
     merges += world.forge.pulls.filter(({ state }) => state === 'merged').length;
   }
-  const expected = [...Object.keys(ACTIONS), ...STATUSES.map((state) => `status ${state}`), ...EVENTS];
+  const outcomes = [...STATUSES.map((state) => `status ${state}`), ...EVENTS];
+  const expected = [...Object.keys(ACTIONS), ...tiered([], outcomes)]; // a few sequences miss the rare outcomes
   expect(expected.filter((name) => !seen.has(name))).toEqual([]);
   expect(merges).toBeGreaterThan(SEQUENCES);
 });

@@ -15,8 +15,9 @@ import type { HaltRecord, HaltState } from '../../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type HaltParticipant } from '../../../src/runtime/embedded/index.ts';
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 import { SmallWorld, Work } from '../../core/host/world.ts';
+import { tiered } from '../../seeds.ts';
 
-const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);
+const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? tiered(18, 60));
 const HOSTS = 12;
 const BOUND_MS = 2500; // a lease and one renewal
 const STEP_MS = 20;
@@ -380,7 +381,7 @@ describe('a halt, whatever the network does', () => {
     const home = mkdtempSync(join(tmpdir(), 'skein-stages-'));
     const ends = new Set<number>();
     const { signal } = new AbortController();
-    for (let seed = 0; seed < SEEDS / 6; seed++) {
+    for (let seed = 0; seed < Math.max(10, SEEDS / 6); seed++) {
       const [time, random] = [new Time(), seededRandom(`stages ${seed}`)];
       const operator = openOperator(join(home, 'operator.seed'));
       const register = new HaltRegister({ path: join(home, `${seed}.db`), authority: operator.alone });

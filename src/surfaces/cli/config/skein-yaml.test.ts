@@ -10,6 +10,7 @@ import { buildRunRequest, resolveSettings } from './config.ts';
 import { parseFlags, RUN } from '../../shared/flags.ts';
 import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
 import { changedLines, SCHEMA_PATH, skeinYaml } from './skein-yaml.ts';
+import { tiered } from '../../../../test/seeds.ts';
 
 const published = JSON.parse(readFileSync(new URL('../../../../schema/skein-yaml.v1.json', import.meta.url), 'utf8')) as TSchema;
 
@@ -90,7 +91,7 @@ describe('the published schema and the parser', () => {
       // An empty file is an empty map to the parser.
       expect(ok).toBe(value === null || Check(published, value));
     };
-    fc.assert(fc.property(file, agree), { numRuns: 1000 });
+    fc.assert(fc.property(file, agree), tiered({ numRuns: 250, seed: 1 }, { numRuns: 1000 }));
     // About one in thirty is accepted by both; so few as this means that the generator no longer makes valid files.
     expect(accepted).toBeGreaterThan(5);
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { scaled, SEED } from '../../../seeds.ts';
+import { scaled, SEED, tiered } from '../../../seeds.ts';
 import { violationsIn } from './world-checker.ts';
 import { World } from './world.ts';
 
@@ -107,7 +107,7 @@ function storm(seed, settings = {}) {
 describe('named members under random faults', () => {
   it('never commit twice or without the stored decision, and every count and time is true', () => {
     const seen = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
-    for (let round = 0; round < scaled(20, 2_000); round++) {
+    for (let round = 0; round < scaled(tiered(5, 20), 2_000); round++) {
       const { world, violations } = storm(`${SEED}/${round}`);
       expect(violations, `seed ${SEED}/${round}`).toEqual([]);
       for (const { result } of world.told) for (const outcome of Object.keys(seen)) seen[outcome] += result?.counts[outcome] ?? 0;

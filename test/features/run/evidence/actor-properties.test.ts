@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { work } from '../../../../src/core/contracts/index.ts';
 import { canonicalJson, seededRandom } from '../../../../src/core/kernel/index.ts';
 import { WorkActor } from '../../../../src/features/run/core/index.ts';
-import { scaled } from '../../../seeds.ts';
+import { scaled, tiered } from '../../../seeds.ts';
 import { task as taskSpec } from '../routing/scripted-pool.ts';
 
-const SEEDS = scaled(150, 3000);
+const SEEDS = scaled(tiered(25, 150), 3000);
 const blob = (name) => ({ sha256: name, bytes: 0 });
 const agent = (name) => ({
   name,
@@ -307,7 +307,7 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
 
 describe('a run with evidence settings', () => {
   it('pays for no more attempts than planned, and never rejects a change that passes the checks', () => {
-    for (let seed = 0; seed < 80; seed += 1) {
+    for (let seed = 0; seed < tiered(12, 80); seed += 1) {
       const world = new World(`calm ${seed}`, true).run();
       expectInvariants(world);
       const { candidates = 1, reproduce } = world.evidence;
@@ -327,7 +327,7 @@ describe('a run with evidence settings', () => {
   });
 
   it('starts all agents of a task before any has ended, if the limit allows it', () => {
-    for (let seed = 0; seed < 40; seed += 1) {
+    for (let seed = 0; seed < tiered(10, 40); seed += 1) {
       const world = new World(`calm ${seed}`, true);
       const next = () => [...world.flights].find(([, { activity }]) => activity.name !== 'work.agent')?.[0];
       while (next() !== undefined) world.complete(next());

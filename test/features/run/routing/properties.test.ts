@@ -4,10 +4,10 @@ import type { work } from '../../../../src/core/contracts/index.ts';
 import { Estimates } from '../../../../src/features/run/plan/core/routing/estimates.ts';
 import { viableAgents } from '../../../../src/features/run/plan/core/routing/ranking.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
-import { scaled, SEED } from '../../../seeds.ts';
+import { scaled, SEED, tiered } from '../../../seeds.ts';
 import { type ScriptedAgent, ScriptedPool, task, type Workload } from './scripted-pool.ts';
 
-const SEEDS = Array.from({ length: scaled(40, 3000) }, (_, n) => `${SEED}/${n}`);
+const SEEDS = Array.from({ length: scaled(tiered(12, 40), 3000) }, (_, n) => `${SEED}/${n}`);
 const CRASHES_UNTIL_PAUSE = 8;
 
 function drawWorkload(seed: string, hasOutages = true): Workload & { readonly routing: work.Routing } {

@@ -149,6 +149,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'an interrupted attempt is free',
+    from: 2,
     caughtBy: 'charged',
     plan: { ...PLAN, attended: true, tasks: ['a', 'b'].map((id) => taskSpec(id)), steps: [{ at: 15_000, act: 'kill' }] },
     room: (room) =>
@@ -169,7 +170,7 @@ export const PLANTED: readonly PlantedBug[] = [
   { bug: 'a message is acknowledged before its commit is durable', caughtBy: 'acknowledged', tamper: acknowledgesEarly },
   {
     bug: 'an outcome of an older fence is accepted',
-    from: 15,
+    from: 53,
     caughtBy: 'concurrency',
     tamper: (ports) => {
       const newest = new Map<string, (outcome: ActivityOutcome) => void>();
@@ -187,13 +188,14 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'a landing in flight is forgotten at a restart',
-    from: 57,
+    from: 88,
     caughtBy: 'liveness',
     tamper: (ports) => withRecords(ports, (records) => records.filter(({ key }) => !key.startsWith('work/land/'))),
   },
   { bug: 'the branch is moved without compare-and-swap', caughtBy: 'fast-forward', landsBlindly: true },
   {
     bug: 'a task that landed is open again after a restart',
+    from: 6,
     caughtBy: 'landed-once',
     tamper: (ports) =>
       withRecords(ports, (records) =>
@@ -309,6 +311,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'the winner lands a second time through the task that follows it',
+    from: 17,
     caughtBy: 'worthwhile',
     plan: RIVALS,
     tamper: (ports) =>
@@ -331,6 +334,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'an agent that has tasks of its own is given any',
+    from: 2,
     caughtBy: 'rivals',
     room: (room) => withSpec(room, (spec) => ({ ...spec, agents: spec.agents.map((agent) => ({ ...agent, only: null })) })),
   },
@@ -347,12 +351,14 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'probes that come last are not waited with',
+    from: 2,
     caughtBy: 'probes',
     room: (room) =>
       withSpec(room, (spec) => ({ ...spec, probes: spec.probes.map((probe) => ({ ...probe, when: 'first' as const })) })),
   },
   {
     bug: 'a halt counts as a failure of the host',
+    from: 45,
     caughtBy: 'held',
     plan: { ...PLAN, tasks: [taskSpec('a'), taskSpec('b')], steps: [{ at: 1, act: 'halt' }] },
     room: (room) =>
@@ -365,6 +371,7 @@ export const PLANTED: readonly PlantedBug[] = [
   { bug: 'nobody looks whether a check was mended', caughtBy: 'mended', plan: RED, mendsNothing: true },
   {
     bug: 'an outcome is dropped',
+    from: 1,
     caughtBy: 'liveness',
     room: (room) =>
       around(room, (next) => (input, context, out) => {

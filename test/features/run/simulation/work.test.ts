@@ -12,10 +12,11 @@ import {
 import { describeRun } from '../../../runtime/simulation/describe-run.ts';
 import { agentSpec, BREAKS, CHECKERS, drawPlan, PLAN, type Plan, type Plant, taskSpec, WorkWorld } from './work-world.ts';
 import { FOUND, PLANTED } from './planted.ts';
+import { tiered } from '../../../seeds.ts';
 
-const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 8);
+const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(2, 8));
 /** A crash at each step, at each second one, or at some of them. */
-const STRIDE = SEEDS >= 1000 ? 1 : SEEDS >= 100 ? 2 : 29;
+const STRIDE = SEEDS >= 1000 ? 1 : SEEDS >= 100 ? 2 : tiered(97, 29);
 const PLANTED_SEEDS_MAX = 1000;
 
 function drawn(seed: string, plant?: Plant, plan?: Plan): SimulationResult {

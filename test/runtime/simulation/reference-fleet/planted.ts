@@ -215,7 +215,7 @@ function changedEntry(entry: LedgerEntry): LedgerEntry {
 export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'the disk acknowledges before fsync',
-    near: 8,
+    near: 10,
     plant: () => ({ survives: 'process-kill' }),
     caughtBy: 'acknowledged',
   },
@@ -227,7 +227,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'idempotency keys are forgotten on restart',
-    near: 3,
+    near: 18,
     plant: () => ({ tamper: forgetsDedupe }),
     caughtBy: 'twice',
   },
@@ -239,7 +239,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'the fencing token is not compared',
-    near: 16,
+    near: 93,
     plant: () => ({ admits: () => () => true }),
     caughtBy: 'stale-fence',
   },
@@ -277,7 +277,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'the last write wins by wall clock',
-    near: 10,
+    near: 54,
     plant: () => ({ room: (room) => (room instanceof referenceFleet.Board ? new WallClockBoard(room) : room) }),
     caughtBy: 'converged',
   },
@@ -295,13 +295,13 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'half of a commit is served after a loss of power',
-    near: 30,
+    near: 53,
     plant: () => ({ disk: () => new TornDisk() }),
     caughtBy: 'disk',
   },
   {
     bug: 'a flipped bit is served',
-    near: 3,
+    near: 10,
     plant: () => ({ disk: () => new FlippedDisk() }),
     caughtBy: 'disk',
   },

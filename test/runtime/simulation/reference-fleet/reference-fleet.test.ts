@@ -1,6 +1,6 @@
 /**
  * The small fleet: 300 agents as rows on three to eight hosts, 36 s of storm and then quiet, 40 s on average, under seeds that draw every fault.
- * `npm test` runs 40 of them, SKEIN_SEEDS=10000 more; `skein simulate --seed N` prints one.
+ * `npm test` runs 5 of them, the full tier 40, SKEIN_SEEDS=10000 more; `skein simulate --seed N` prints one.
  */
 import { describe, expect, it } from 'vitest';
 import { fromUtf8 } from '../../../../src/core/kernel/index.ts';
@@ -10,8 +10,9 @@ import { openCrypto } from '../../../../src/runtime/embedded/index.ts';
 import { type SimulationResult, referenceFleet } from '../../../../src/runtime/simulation/index.ts';
 import { describeRun } from '../describe-run.ts';
 import { changed, PLANTED } from './planted.ts';
+import { tiered } from '../../../seeds.ts';
 
-const SEEDS = Math.max(40, Number(process.env['SKEIN_SEEDS'] ?? 0));
+const SEEDS = Math.max(tiered(5, 40), Number(process.env['SKEIN_SEEDS'] ?? 0));
 const PLANTED_SEEDS_MAX = 1000;
 const { crypto } = await openCrypto(); // for the seeds that run the real codec
 

@@ -60,6 +60,7 @@ it('repeats the notice to a recipient that was away for days, and stops once it 
     bob.engrams().map((each) => each.text),
     'a withdrawal leaves it',
   ).toContain(text);
+  net.retryMs = 60_000;
   net.cut.add('0-1');
   ann.say('ann', memory.EraseIntent, { id });
   net.run(3 * DAY);

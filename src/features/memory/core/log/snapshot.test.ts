@@ -7,8 +7,9 @@ import { ScopeLogs } from './log-storage.ts';
 import { answerRequest, frontier } from '../sync/reconcile.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 import { nextWriter } from './writer.ts';
+import { tiered } from '../../../../../test/seeds.ts';
 
-const SEEDS = Math.max(20, 10 * Number(process.env.SKEIN_SEEDS ?? 0));
+const SEEDS = Math.max(tiered(4, 20), 10 * Number(process.env.SKEIN_SEEDS ?? 0));
 const NOW = 1_800_000_000_000;
 const LATER = NOW + 1_000_000;
 const crypto = cheapCrypto();
@@ -153,7 +154,7 @@ describe('merging a snapshot', () => {
       expect(runs.reduce((sum, { merges }) => sum + merges, 0)).toBeGreaterThan(runs.length * 3);
       expect(runs.reduce((sum, { erased }) => sum + erased, 0)).toBeGreaterThan(runs.length);
     },
-    SEEDS * 3000,
+    Math.max(60_000, SEEDS * 3000),
   );
 
   it('keeps what is written between any two of its steps', () => {

@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../../core/contracts/index.ts';
 import { type ParsedTasks, parseTasks, taskFromMessage, tasksFromMessages } from './task-file.ts';
+import { tiered } from '../../../../../test/seeds.ts';
 
 function tasksOf(text: string, fileName = 'tasks.md'): work.TaskSpec[] {
   const parsed = parseTasks(text, fileName);
@@ -326,7 +327,7 @@ describe('bounds', () => {
           if (!parsed.ok) expect(parsed.problems.length).toBeGreaterThan(0);
         },
       ),
-      { numRuns: 300 },
+      tiered({ numRuns: 40, seed: 1 }, { numRuns: 300 }),
     );
     for (const text of ['[', '- ', '# ', ' ', '{"a":', '(', '- [ ] (', '`', '}   ', '&a ', 'a: 1\n']) {
       for (const name of ['a.md', 'a.yaml', 'a.json', '-']) {
