@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
+import { errorMessage } from '../../core/kernel/errors.ts';
 import { checkChange } from '../../features/run/change-check/check-change.ts';
 import { resolveChange } from '../../features/run/change-check/resolve-change.ts';
 import type { CheckJob, CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
@@ -31,7 +32,10 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
     throw failure('usage', 'a reproduction command needs the test files that it runs', 'name them with --reproduction');
 
   // All settings come from the base, so that a change can neither excuse itself nor open the sandbox for its own code.
-  const text = await (await readTree(io, top, head)).readFile(CONFIG_FILE);
+  const baseTree = await readTree(io, top, head).catch((error: unknown) => {
+    throw failure('missing', errorMessage(error), 'fetch the files of the base commit, then repeat the command');
+  });
+  const text = await baseTree.readFile(CONFIG_FILE);
   const file = text === null ? {} : await parseBaseConfig(text, head);
   const onDisk = await readFile(join(top, CONFIG_FILE), 'utf8').catch(() => text);
   const isSame = onDisk?.replaceAll('\r', '') === text?.replaceAll('\r', '');

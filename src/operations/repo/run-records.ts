@@ -45,7 +45,7 @@ const STARTING_MS = 30_000; // a run without a record is reported as starting fo
 
 /** Lists the runs, newest first. */
 export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
-  const claimed = await runsClaimedInThisTree(site);
+  const claimed = await claimsWithoutDirectory(site);
   const runs = [...new Set([...(await storedRunNumbers(site)), ...claimed])].toSorted((a, b) => Number(b) - Number(a));
   const rows: RunRow[] = [];
   for (const run of runs.filter(isListed)) {
@@ -170,7 +170,7 @@ export async function runsWithStore(site: Site): Promise<readonly string[]> {
 
 export async function isKnownRun(site: Site, run: string): Promise<boolean> {
   if ((await stat(site.places.runDirectory(run)).catch(() => null)) !== null) return true;
-  return (await runsClaimedInThisTree(site)).includes(run);
+  return (await claimsWithoutDirectory(site)).includes(run);
 }
 
 /** The error for a run without a store: it is unknown, or was killed right after it got its number. */
@@ -197,13 +197,13 @@ export async function otherWorkingTrees(site: Site): Promise<readonly string[]> 
 }
 
 /**
- * Returns the run numbers that are reserved in git. A run reserves ("claims") its number by creating a branch. Numbers that
- * belong to another working tree of the repository are left out.
+ * Returns the run numbers that are reserved in git, but have no directory in any working tree of the repository. A run reserves
+ * ("claims") its number by creating a ref.
  */
-async function runsClaimedInThisTree(site: Site): Promise<readonly string[]> {
+async function claimsWithoutDirectory(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
-  const others = await otherWorkingTrees(site);
-  const claimed = await claimedRuns(site.io, site.repository);
+  const claimed = (await claimedRuns(site.io, site.repository)).filter((run) => !existsSync(site.places.runDirectory(run)));
+  const others = claimed.length === 0 ? [] : await otherWorkingTrees(site);
   return claimed.filter((run) => others.every((top) => !existsSync(repositoryPlaces(top).runDirectory(run))));
 }
 

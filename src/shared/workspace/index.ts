@@ -46,7 +46,7 @@ export {
 export { openCheckoutPool, releaseCheckout, usingCheckout, withdrawCheckout } from './repository/checkout-pool.ts';
 export { checkOutTree } from './repository/checkout.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
-export { buildCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
+export { buildCommit, cachedCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
 export { commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
 export { compareFingerprints, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
 export {
@@ -88,6 +88,7 @@ export {
   type ConflictedFile,
 } from './repository/merge-commits.ts';
 export { taskSlug, runtimeGitPath, changeRef, runBranchRef, taskDirectory } from './repository/names.ts';
+export { readBlobTexts, readObjects } from './repository/objects.ts';
 export {
   allocateRun,
   ensureBranch,
@@ -113,7 +114,15 @@ export {
   workingTrees,
   writeTombstone,
 } from './repository/run-claims.ts';
-export { takeActivity, collectTree, diffTrees, matchesAny, changedFolders } from './repository/take.ts';
+export {
+  cachedDiffListing,
+  fileChanges,
+  takeActivity,
+  collectTree,
+  diffTrees,
+  matchesAny,
+  changedFolders,
+} from './repository/take.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
 export { listTreeFiles, editTree, type TreeEntry } from './repository/trees.ts';
 export { discardActivity, workspaceActivity, baseIndexPath, earlierIndexPath, readAttemptFence } from './repository/workspace.ts';

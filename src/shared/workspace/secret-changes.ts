@@ -8,12 +8,13 @@ import { lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import type { BlobRef } from '../../core/ports/index.ts';
-import type { ActivityFunction, ActivityIo } from '../../runtime/embedded/activity.ts';
+import { ActivityError, type ActivityFunction, type ActivityIo } from '../../runtime/embedded/activity.ts';
 import type { Blobs } from '../../runtime/embedded/blobs.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
-import { gitFailure, git, type GitIo, gitOk, type GitOptions, repositoryAt } from './repository/git.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from './repository/git.ts';
 import { changeRef } from './repository/names.ts';
+import { readObjects } from './repository/objects.ts';
 import { keepRef } from './repository/refs.ts';
 import type { Masker } from '../../runtime/embedded/secrets/masker.ts';
 
@@ -148,14 +149,15 @@ async function addedSecrets(
   };
   // Searches the changed files on one side of the change. For each file, returns one variable name per occurrence of a secret.
   const findSecrets = async (side: 'before' | 'after'): Promise<string[][]> => {
-    const contents = await readBlobs(
-      io,
-      gitOptions,
-      changed.flatMap((file) => file[side] ?? []),
-    );
+    const ids = changed.flatMap((file) => file[side] ?? []);
+    const blobs = await readObjects(io, gitOptions, ids);
     const found: string[][] = [];
     for (const { path, [side]: id } of changed) {
-      const stored = id === null ? null : contents.get(id)!;
+      const stored = id === null ? null : blobs.get(id)?.content;
+      if (stored === undefined) {
+        const why = `git cannot read the object ${id}, or the change is too large`;
+        throw new ActivityError(`cannot search ${path} for secrets: ${why}`, { retryable: false });
+      }
       if (stored === null) found.push([]);
       else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
@@ -190,22 +192,6 @@ async function changedFiles(io: GitIo, gitOptions: GitOptions, base: string, com
     changed.push({ path: parts[at + 1]!, before: blob(oldMode, oldId), after: blob(newMode, newId) });
   }
   return changed;
-}
-
-async function readBlobs(io: GitIo, gitOptions: GitOptions, ids: readonly string[]): Promise<Map<string, Buffer>> {
-  const contents = new Map<string, Buffer>();
-  if (ids.length === 0) return contents;
-  const args = ['cat-file', '--batch'];
-  const done = await git(io, args, { ...gitOptions, stdin: `${[...new Set(ids)].join('\n')}\n` });
-  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, gitOptions, done);
-  for (let at = 0; at < done.bytes.length;) {
-    const start = done.bytes.indexOf('\n', at) + 1;
-    const [id = '', , size] = done.bytes.toString('latin1', at, start - 1).split(' ');
-    if (size === undefined) throw gitFailure(args, gitOptions, { ...done, err: `the object ${id} is missing` });
-    contents.set(id, done.bytes.subarray(start, start + Number(size)));
-    at = start + Number(size) + 1;
-  }
-  return contents;
 }
 
 /** Reads a file in the workspace as the agent wrote it, before any git filter. */

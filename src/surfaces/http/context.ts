@@ -47,6 +47,8 @@ export interface ApiContext {
    * A value that is created once and shared by all requests. If it has a `close` method, that is called when the server closes.
    */
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
+  /** Set if all responses describe one moment, as in a report, so that they can share what they read. */
+  readonly isSnapshot?: boolean;
 }
 
 export function openContext({

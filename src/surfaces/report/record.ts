@@ -42,7 +42,7 @@ export async function recordRun(runs: Runs, view: RunView, surface: Surface): Pr
   const context = openContext({ surface: { ...surface, openRuns: async () => ({ ok: true, value: runs }) }, home: runs.home });
   try {
     (await runReader(context))!.pin(run, { view, live: false, asOf: view.run.endedAt ?? surface.now(), runId: undefined });
-    const recorder = new Recorder(context);
+    const recorder = new Recorder({ ...context, isSnapshot: true });
     await recordLists(recorder, view);
     await recordAttempts(recorder, view);
     const { ledger } = await runs.evidence(run, []);

@@ -18,7 +18,7 @@ import {
   type Places,
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
-import { createUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun } from '../workspace/unrecorded-run-files.ts';
+import { createUnrecordedRun, removeOrphanedRuns, removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import { repositoryAt, withRepository } from '../../../shared/workspace/repository/git.ts';
 import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';
@@ -48,7 +48,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   const watching = waitForHalt(readHalt, signal).finally(() => stop.abort());
   try {
     await removeOrphanedRuns(repository, OLD_RUN_PREFIX, places);
-    if (existsSync(places.runDirectory(run))) await removeUnrecordedRun(repository, run, places); // a killed check left it
+    if (existsSync(places.runDirectory(run))) await removeRunDirectories(run, places); // a killed check left it
     await createUnrecordedRun(run, places);
     const io = { exec: direct, signal };
     const own = createPrivateRepository(await repositoryAt(io, repository), join(places.workspaces(run), 'repository.git'));
@@ -81,7 +81,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   } finally {
     stop.abort();
     await watching;
-    await removeUnrecordedRun(repository, run, places).finally(() => lock.close());
+    await removeRunDirectories(run, places).finally(() => lock.close());
   }
 }
 

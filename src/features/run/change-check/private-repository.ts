@@ -52,6 +52,6 @@ export async function snapshotWorkingTree(io: GitIo, repository: Repository): Pr
   await gitOk(io, ['add', '--update'], options);
   const untracked = splitNul(await gitOk(io, ['ls-files', '-z', '--others', '--exclude-standard', '-X', rules], options));
   const stdin = untracked.map((path) => (path.endsWith('/') ? '' : `${path}\0`)).join('');
-  await gitOk(io, ['update-index', '--add', '--remove', '--replace', '-z', '--stdin'], { ...options, stdin });
+  if (stdin !== '') await gitOk(io, ['update-index', '--add', '--remove', '--replace', '-z', '--stdin'], { ...options, stdin });
   return { tree: await gitOk(io, ['write-tree'], options), nested: untracked.filter((path) => path.endsWith('/')) };
 }

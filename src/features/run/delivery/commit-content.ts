@@ -2,8 +2,9 @@
 import type { ActivityFunction, Places } from '../../../runtime/embedded/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { FILES_IN_RECORD } from '../core/actor/bounds.ts';
+import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../shared/workspace/repository/compose.ts';
-import { diffTrees } from '../../../shared/workspace/repository/take.ts';
+import { cachedDiffListing, diffTrees, fileChanges } from '../../../shared/workspace/repository/take.ts';
 
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
 
@@ -12,7 +13,10 @@ export function withContent(places: Places, compose: Compose): Compose {
   return async (payload, io) => {
     const composed = await compose(payload, io);
     if (!composed.ok || payload.merge !== undefined) return composed;
-    const { files } = await diffTrees(io, await runtimeGit(io, places, payload), payload.onto, composed.tree);
+    const options = await runtimeGit(io, places, payload);
+    const { tree } = await readCommit(io, payload.onto, options);
+    const listing = cachedDiffListing(options, tree, composed.tree);
+    const files = listing === undefined ? (await diffTrees(io, options, tree, composed.tree)).files : fileChanges(listing);
     const content = {
       commit: composed.commit,
       files: files.slice(0, FILES_IN_RECORD),

@@ -6,9 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/ledger/entries.ts';
-import { git, gitOk } from '../../../shared/workspace/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
 import { runBranchRef, taskSlug } from '../../../shared/workspace/repository/names.ts';
+import { type Branches, readBranches } from './branches.ts';
 import type { Presence, RunCommits } from './task-places.ts';
 
 const HEAD_CACHE_MS = 3000;
@@ -57,13 +57,6 @@ interface CachedRun {
   places?: { readonly key: string; readonly found: Promise<Map<string, TaskPlace>> };
 }
 
-interface Branches {
-  /** Null for a detached HEAD or one of Skein's own branches, neither of which is a delivery. */
-  readonly checkedOut: { readonly branch: string; readonly commit: string } | null;
-  /** The commits of the runs' branches, by ref. */
-  readonly ofRuns: ReadonlyMap<string, string>;
-}
-
 export class Deliveries {
   readonly #repository: string;
   readonly #runs = new Map<string, CachedRun>();
@@ -98,8 +91,8 @@ export class Deliveries {
     this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
     const ledger = await readRunLedger(this.#repository, run, Date.parse(startedAt ?? ''));
-    const key = `${landed} ${ledger.pushed}`;
-    if (cached.pushedTasks?.key !== key) cached.pushedTasks = { key, found: this.#readPushed(run, ledger.pushed) };
+    const key = `${landed} ${ledger.pushed} ${ledger.urls.size}`;
+    if (cached.pushedTasks?.key !== key) cached.pushedTasks = { key, found: this.#readPushed(run, ledger) };
     const pushed = await cached.pushedTasks.found.catch(() => {
       delete cached.pushedTasks;
       return new Set<string>();
@@ -118,18 +111,8 @@ export class Deliveries {
   }
 
   #readBranches(): Promise<Branches> {
-    const read = async (): Promise<Branches> => {
-      const options = { cwd: this.#repository };
-      const head = await git(io, ['rev-parse', 'HEAD', '--abbrev-ref', 'HEAD'], options);
-      const [commit = '', branch = 'HEAD'] = head.code === 0 ? head.out.split('\n') : [];
-      const refs = await gitOk(io, ['for-each-ref', '--format=%(refname) %(objectname)', 'refs/heads/skein/'], options);
-      return {
-        checkedOut: branch === 'HEAD' || branch.startsWith('skein/') ? null : { branch, commit },
-        ofRuns: new Map([...refs.matchAll(/^(\S+) (\w+)$/gm)].map(([, ref, tip]) => [ref!, tip!])),
-      };
-    };
     if (this.#head === null || this.#head.until < performance.now())
-      this.#head = { until: performance.now() + HEAD_CACHE_MS, branches: read() };
+      this.#head = { until: performance.now() + HEAD_CACHE_MS, branches: readBranches(io, this.#repository) };
     return this.#head.branches;
   }
 
@@ -137,8 +120,8 @@ export class Deliveries {
     try {
       // The cached branches may be older than the run's latest task.
       if (cached.places?.key.startsWith(`${commits.tasks.size} `) !== true) this.refresh();
-      const { checkedOut, ofRuns } = await this.#readBranches();
-      const tip = ofRuns.get(runBranchRef(run));
+      const { checkedOut, commits: tips } = await this.#readBranches();
+      const tip = tips.get(runBranchRef(run));
       const key = `${commits.tasks.size} ${tip} ${checkedOut?.branch} ${checkedOut?.commit}`;
       if (cached.places?.key !== key) cached.places = { key, found: this.#readPlaces(run, commits, tip, checkedOut) };
       return await cached.places.found;
@@ -169,8 +152,9 @@ export class Deliveries {
     return new Map([...commits.tasks.keys()].map((task) => [task, place(task)]));
   }
 
-  /** Returns the tasks up to the commit `pushed`. Commits are recognized by their `Skein-Task` trailer. */
-  async #readPushed(run: string, pushed: string | null): Promise<Set<string>> {
+  /** Returns the tasks in the run's pull request: those up to the commit `pushed`, recognized by their `Skein-Task` trailer. */
+  async #readPushed(run: string, { pushed, urls }: LedgerFacts): Promise<Set<string>> {
+    if (!urls.has(`skein/${run}`)) return new Set();
     const history = await RunHistory.read(io, this.#repository, run);
     const { landings = [] } = history ?? {};
     // The pushed commit may be a signed copy. Once git has pruned it, every task counts as pushed.

@@ -6,8 +6,9 @@
 import { direct } from '../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { runCache } from '../history/run-cache.ts';
-import { git, gitOk } from '../../../shared/workspace/repository/git.ts';
+import { git } from '../../../shared/workspace/repository/git.ts';
 import { runBranchRef } from '../../../shared/workspace/repository/names.ts';
+import { type Branches, readBranches } from './branches.ts';
 
 const io = { exec: direct };
 
@@ -35,12 +36,6 @@ export interface TaskProgress {
   readonly landed: readonly string[];
 }
 
-interface Branches {
-  /** Null for a detached HEAD or one of Skein's own branches. */
-  readonly checkedOut: string | null;
-  readonly commits: ReadonlyMap<string, string>;
-}
-
 /** Reads the branches once, so use it for one listing. Its methods throw `ActivityError` if git fails. */
 export class ReadyTasks {
   readonly #repository: string;
@@ -55,10 +50,10 @@ export class ReadyTasks {
 
   async read(work: FinishedWork): Promise<TaskProgress> {
     if (work.tasks.length === 0) return { ready: [], landed: [] };
-    const { checkedOut, commits } = await (this.#branches ??= this.#readBranches());
+    const { checkedOut, commits } = await (this.#branches ??= readBranches(io, this.#repository));
     const runTip = commits.get(runBranchRef(work.run));
     const baseTip = commits.get(`refs/heads/${work.baseBranch}`);
-    const tips = [checkedOut ?? baseTip, baseTip ?? checkedOut].flatMap((tip) => tip ?? []);
+    const tips = [checkedOut?.commit ?? baseTip, baseTip ?? checkedOut?.commit].flatMap((tip) => tip ?? []);
     const key = `${work.version} ${runTip} ${tips.length}`;
     const cache = runCache<TaskProgress & { readonly tips: readonly string[] }>(this.#places, work.run, 'progress', key);
     const cached = cache.get();
@@ -67,14 +62,6 @@ export class ReadyTasks {
     const progress = isCurrent ? cached : await this.#search(work, runTip, tips);
     cache.put({ ...progress, tips });
     return progress;
-  }
-
-  async #readBranches(): Promise<Branches> {
-    const format = '--format=%(objectname) %(HEAD) %(refname)';
-    const listing = await gitOk(io, ['for-each-ref', format, 'refs/heads/'], { cwd: this.#repository });
-    const refs = [...listing.matchAll(/^(\w+) ([* ]) (\S+)$/gm)];
-    const current = refs.find(([, , mark, ref]) => mark === '*' && !ref!.startsWith('refs/heads/skein/'));
-    return { checkedOut: current?.[1] ?? null, commits: new Map(refs.map(([, commit, , ref]) => [ref!, commit!])) };
   }
 
   async #isTouched(paths: FinishedWork['paths'], before: readonly string[], now: readonly string[]): Promise<boolean> {

@@ -3,6 +3,7 @@ import { type Commit, CommitLog } from '../history/earlier-work/commit-log.ts';
 import { findLandedTasks } from '../history/earlier-work/landed-tasks.ts';
 import type { RunBranch } from '../history/earlier-work/run-branches.ts';
 import type { Matches } from '../history/earlier-work/task-matcher.ts';
+import { cachedCommit } from '../../../shared/workspace/repository/commits.ts';
 import { type GitIo, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { derivedCommitMatcher } from '../../../shared/workspace/repository/landed.ts';
 import { parseLandingKeys } from '../../../shared/workspace/repository/landing.ts';
@@ -27,7 +28,8 @@ export async function findTasksOn(
 ): Promise<Map<string, Presence>> {
   const log = new CommitLog(io, await repositoryAt(io, top));
   const taskOf = new Map([...tasks].map(([task, commit]) => [commit, task]));
-  const present = new Set((await log.text(['--format=%H', '--no-show-signature'], [tip, `^${base}`])).match(/\w+/g));
+  const format = ['--format=%H', '--no-show-signature'];
+  const present = new Set(cachedRange(base, tip) ?? (await log.text(format, [tip, `^${base}`])).match(/\w+/g));
   if ([...present].every((commit) => taskOf.has(commit)))
     return new Map([...present].map((one) => [taskOf.get(one)!, 'exact'] as const));
 
@@ -65,4 +67,12 @@ export async function findTasksOn(
     ...[...reverted.keys()].map((task): [string, Presence] => [task, 'reverted']),
     ...[...landed].map(([task, commit]): [string, Presence] => [task, isExact(task, commit) ? 'exact' : 'rewritten']),
   ]);
+}
+
+/** Lists `base..tip` without git if it is a linear chain of cached commits, as in the process that created them. */
+function cachedRange(base: string, tip: string): string[] | null {
+  if (tip === base) return [];
+  const [parent, merged] = cachedCommit(tip)?.parents ?? [];
+  const earlier = parent === undefined || merged !== undefined ? null : cachedRange(base, parent);
+  return earlier && [tip, ...earlier];
 }

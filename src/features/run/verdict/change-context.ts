@@ -6,6 +6,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../checks/io/detection/detect.ts';
 import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../shared/workspace/repository/git.ts';
+import { readBlobTexts, readObjects } from '../../../shared/workspace/repository/objects.ts';
 import { listBlobIds } from '../../../shared/workspace/repository/read-tree.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { isManifest } from './core/screening/file-roles.ts';
@@ -121,22 +122,9 @@ export async function readVersions(
   const gitOptions = { cwd: commonDir, gitDir: commonDir };
   const [before, after] = await Promise.all([listBlobIds(io, gitOptions, base), listBlobIds(io, gitOptions, commit)]);
   const ids = [...new Set(paths.flatMap((path) => [before.get(path) ?? [], after.get(path) ?? []].flat()))];
-  const { bytes } = await git(io, ['cat-file', '--batch'], {
-    ...gitOptions,
-    stdin: `${ids.join('\n')}\n`,
-    outputBytesMax: 2 * TEXT_BYTES_MAX,
-  });
-  const read = new Map<string, string>();
-  let at = 0;
-  // For each object, git prints the line `<id> <type> <size>`, then the content and a newline (byte 10).
-  for (const id of ids) {
-    const start = bytes.indexOf(10, at) + 1;
-    const [name, , size] = bytes.toString('latin1', at, start).split(' ');
-    if (name !== id) break; // the output was truncated
-    at = size === undefined ? start : start + Number(size) + 1; // no size means a missing object, such as a submodule's commit
-    if (size !== undefined && at <= bytes.length) read.set(id, bytes.toString('utf8', start, at - 1));
-  }
-  const versionText = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
+  const read = await readObjects(io, { ...gitOptions, outputBytesMax: 2 * TEXT_BYTES_MAX }, ids);
+  const versionText = (id: string | undefined): string | null =>
+    id === undefined ? '' : (read.get(id)?.content.toString() ?? null);
   return new Map(paths.map((path) => [path, { before: versionText(before.get(path)), after: versionText(after.get(path)) }]));
 }
 
@@ -145,15 +133,6 @@ async function readBlobText(io: GitIo, gitOptions: GitOptions, object: string): 
   return shown.code === 0 && !shown.outputLimit ? shown.out : null;
 }
 
-/** Caches small texts by object id, up to 16 MiB, because every task reads the same few scripts. */
-const texts = new Map<string, string>();
-const CACHED_MAX = 256;
-const CACHED_CHARS_MAX = 32 * 1024;
-
 async function cachedText(io: GitIo, gitOptions: GitOptions, id: string): Promise<string | null> {
-  const found = texts.get(id) ?? (await readBlobText(io, gitOptions, id));
-  if (found === null || found.length > CACHED_CHARS_MAX) return found;
-  if (texts.size >= CACHED_MAX) texts.clear();
-  texts.set(id, found);
-  return found;
+  return (await readBlobTexts(io, { ...gitOptions, outputBytesMax: 2 * TEXT_BYTES_MAX }, [id], TEXT_BYTES_MAX)).get(id) ?? null;
 }

@@ -24,6 +24,11 @@ export async function createUnrecordedRun(run: string, places: Places): Promise<
 
 export async function removeUnrecordedRun(top: string, run: string, places: Places = repositoryPlaces(top)): Promise<void> {
   await removeRun({ exec: direct }, top, run);
+  await removeRunDirectories(run, places);
+}
+
+/** Enough for a run whose refs are in a private repository among its workspaces. */
+export async function removeRunDirectories(run: string, places: Places): Promise<void> {
   await removeInBackground(places.workspaces(run), places.trash);
   await rm(places.runDirectory(run), { recursive: true, force: true });
 }

@@ -6,8 +6,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { mentionsFilter } from './filters.ts';
-import { git, type GitIo, type GitOptions, type Repository } from './git.ts';
+import type { GitIo, GitOptions, Repository } from './git.ts';
 import { type Entry, isNamed } from './index-file.ts';
+import { readBlobTexts } from './objects.ts';
 
 export interface BaseSnapshot {
   readonly entries: readonly Entry[];
@@ -21,9 +22,6 @@ export interface BaseSnapshot {
   readonly assignsFilters: boolean;
 }
 
-const TEXTS_MAX = 4096; // enough for the rule files of a large monorepo, which rarely change within a run
-const texts = new Map<string, string>();
-
 export const splitNul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
 
 export async function readBaseSnapshot(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<BaseSnapshot> {
@@ -32,38 +30,17 @@ export async function readBaseSnapshot(io: GitIo, options: GitOptions, entries: 
     entries.filter((entry) => isNamed(entry.path, name) && entry.mode.startsWith('100'));
   const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
   const attributes = named('.gitattributes');
-  const found = await readBlobTexts(io, options, [...ignores, ...attributes]);
+  const files = [...ignores, ...attributes];
+  const ids = files.map(({ sha }) => sha);
+  const found = await readBlobTexts(io, options, ids);
+  const unread = files.find(({ sha }) => !found.has(sha));
+  if (unread !== undefined) throw new ActivityError(`cannot read ${unread.path} of the base`, { retryable: false });
   return {
     entries,
     rules: ignores.map(({ sha, path }) => rebaseIgnoreRules(found.get(sha)!, path === '.gitignore' ? '' : dirname(path))),
     hasAttributes: attributes.length > 0,
     assignsFilters: attributes.some(({ sha }) => mentionsFilter(found.get(sha)!)),
   };
-}
-
-/** Reads the files' contents through a cache, keyed by blob id. */
-async function readBlobTexts(
-  io: GitIo,
-  options: GitOptions,
-  files: readonly Pick<Entry, 'sha' | 'path'>[],
-): Promise<ReadonlyMap<string, string>> {
-  const found = new Map(files.flatMap(({ sha }) => (texts.has(sha) ? [[sha, texts.get(sha)!] as const] : [])));
-  const missing = files.filter(({ sha }) => !found.has(sha));
-  if (missing.length === 0) return found;
-  const done = await git(io, ['cat-file', '--batch'], { ...options, stdin: missing.map((file) => `${file.sha}\n`).join('') });
-  let at = 0;
-  // For each object, git prints the line `<id> <type> <size>`, then the content and a newline (byte 10).
-  for (const file of missing) {
-    const end = done.bytes.indexOf(10, at);
-    const size = Number(done.bytes.toString('utf8', at, end).split(' ')[2]);
-    if (!Number.isInteger(size)) throw new ActivityError(`cannot read ${file.path} of the base`, { retryable: false });
-    const text = done.bytes.toString('utf8', end + 1, end + 1 + size);
-    found.set(file.sha, text);
-    if (texts.size >= TEXTS_MAX) texts.clear();
-    texts.set(file.sha, text);
-    at = end + 1 + size + 1;
-  }
-  return found;
 }
 
 /** Tool by-products that would otherwise be committed to a repository without ignore rules. Tracked files are not affected. */

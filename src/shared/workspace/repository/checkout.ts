@@ -36,7 +36,7 @@ export type CheckOut = (repository: string, tree: string, into: string, io: GitI
  */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   const repository = await repositoryAt(io, top);
-  const { head, time, tags } = await readHistory(io, repository);
+  const { head, time, tags } = await sharedHistory(io, repository);
   const commit = buildCommit({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
   const { index } = await checkOutPooled(io, repository, { into, tree, head: commitId(commit) });
   await writeCommit(join(into, '.git', 'objects'), commit, false);
@@ -53,18 +53,21 @@ interface History {
 }
 
 /** Cached so that all checkouts of a run have the same history. */
-const histories = new WeakMap<Repository, History>();
+const histories = new WeakMap<Repository, Promise<History>>();
+
+function sharedHistory(io: GitIo, repository: Repository): Promise<History> {
+  // Another checkout's read may fail just because that checkout was cancelled.
+  const history = histories.get(repository)?.catch(() => readHistory(io, repository)) ?? readHistory(io, repository);
+  histories.set(repository, history);
+  return history;
+}
 
 async function readHistory(io: GitIo, repository: Repository): Promise<History> {
-  const known = histories.get(repository);
-  if (known !== undefined) return known;
   const inside = { cwd: repository.top, gitDir: repository.gitDir };
   const { out } = await git(io, ['show-ref', '--head', '--tags'], inside);
   const head = /^(\w+) HEAD$/m.exec(out)?.[1] ?? null;
   const time = head === null ? 0 : (await readCommit(io, head, inside)).time;
-  const history = { head, time, tags: out.replace(/^\w+ HEAD\n/m, '') };
-  histories.set(repository, history);
-  return history;
+  return { head, time, tags: out.replace(/^\w+ HEAD\n/m, '') };
 }
 
 /**

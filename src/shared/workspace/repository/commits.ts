@@ -4,6 +4,7 @@
  */
 import { gitFailure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
+import { FULL_ID, readObjects } from './objects.ts';
 
 export interface Commit {
   readonly tree: string;
@@ -33,7 +34,6 @@ export interface CommitParts {
 
 const CACHED_COMMITS_MAX = 512; // several times the number of commits that a full landing queue refers to
 const commitCache = new Map<string, Commit>();
-const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 
 export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
   const before = commitCache.get(sha);
@@ -44,6 +44,16 @@ export async function readCommit(io: GitIo, sha: string, options: GitOptions): P
   const commit = parse(done.out);
   return FULL_ID.test(sha) ? cacheCommit(sha, commit) : commit;
 }
+
+/** Resolves revisions such as `origin/main` to commit ids, or null. The same git process reads the commits into the cache. */
+export async function resolveCommits(io: GitIo, top: string, revisions: readonly string[]): Promise<(string | null)[]> {
+  const names = revisions.map((revision) => `${revision}^{commit}`);
+  const objects = await readObjects(io, { cwd: top, asUser: true }, names);
+  for (const { id, content } of objects.values()) cacheCommit(id, parse(content.toString('utf8')));
+  return names.map((name) => objects.get(name)?.id ?? null);
+}
+
+export const cachedCommit = (sha: string): Commit | undefined => commitCache.get(sha);
 
 /** Builds a commit with the agent as its author and Skein as its committer. The same parts always give the same commit. */
 export function buildCommit(parts: CommitParts): CommitText {

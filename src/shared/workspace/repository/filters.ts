@@ -27,7 +27,8 @@ export interface Conversions {
   readonly lfsStore: string;
 }
 
-const KEYS = '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core\\.(autocrlf|eol|attributesfile))$';
+const KEYS =
+  '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core\\.(autocrlf|eol|attributesfile|sparsecheckout)|extensions\\.partialclone|remote\\..*\\.promisor)$';
 /** Git LFS commits a small "pointer" file in place of the content. */
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 const POINTER = /^version \S+\n(?:ext-.*\n)*oid sha256:([0-9a-f]{64})\nsize \d+\n$/;
@@ -40,16 +41,19 @@ const ISOLATION_VARIABLES =
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_CONFIG_GLOBAL GIT_CONFIG_SYSTEM GIT_CONFIG_PARAMETERS ' +
   'GIT_ATTR_NOSYSTEM GIT_LITERAL_PATHSPECS GIT_PREFIX';
 
-/** Cached config values. They cannot go stale, because a new `Repository` object is created when the config file changes. */
+/** Cached until the next run starts, or until the repository's config file changes, which creates a new `Repository` object. */
 const configured = new WeakMap<Repository, ReadonlyMap<string, string>>();
 
+/** Reads the user's current settings that affect a checkout. */
+export async function readCheckoutSettings(io: GitIo, repository: Repository): Promise<ReadonlyMap<string, string>> {
+  const { out } = await git(io, ['config', '-z', '--get-regexp', KEYS], { cwd: repository.top, asUser: true });
+  const values = new Map([...out.matchAll(/([^\0\n]+)(?:\n([^\0]*))?\0/g)].map(([, key, value = 'true']) => [key!, value]));
+  configured.set(repository, values);
+  return values;
+}
+
 export async function readConversions(io: GitIo, repository: Repository): Promise<Conversions> {
-  let values = configured.get(repository);
-  if (values === undefined) {
-    const { out } = await git(io, ['config', '-z', '--get-regexp', KEYS], { cwd: repository.top, asUser: true });
-    const pairs = [...out.matchAll(/([^\0\n]+)(?:\n([^\0]*))?\0/g)].map(([, key, value = 'true']) => [key!, value] as const);
-    configured.set(repository, (values = new Map(pairs)));
-  }
+  const values = configured.get(repository) ?? (await readCheckoutSettings(io, repository));
   const drivers = new Map<string, Driver>();
   for (const [key, value] of values) {
     const [, name, part] = /^filter\.(.*)\.(\w+)$/.exec(key) ?? [];

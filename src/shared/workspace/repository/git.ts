@@ -187,8 +187,9 @@ export interface Repository {
  */
 const repositoryCache = new Map<string, { readonly repository: Repository; readonly config: string }>();
 
-function configFileStamp(commonDir: string): string {
-  const file = statSync(join(commonDir, 'config'), { throwIfNoEntry: false });
+/** Returns a text that changes whenever the file does, or '' if there is no such file. */
+export function fileStamp(path: string): string {
+  const file = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : undefined;
   return file === undefined ? '' : `${file.ino} ${file.size} ${file.ctimeMs}`;
 }
 
@@ -207,12 +208,12 @@ export async function findRepository(io: GitIo, cwd: string): Promise<Repository
   const substitute = substitutes.getStore();
   if (substitute?.top === cwd) return substitute;
   const cached = repositoryCache.get(cwd);
-  if (cached !== undefined && cached.config === configFileStamp(cached.repository.commonDir)) return cached.repository;
+  if (cached !== undefined && cached.config === fileStamp(join(cached.repository.commonDir, 'config'))) return cached.repository;
   const flags = ['--show-toplevel', '--absolute-git-dir', '--git-common-dir', '--show-object-format'];
   const found = await git(io, ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'], { cwd, asUser: true });
   if (found.code !== 0) return { error: found.err.trim() };
   const [top = '', gitDir = '', commonDir = '', format, objects = ''] = found.out.split('\n');
-  const config = configFileStamp(commonDir);
+  const config = fileStamp(join(commonDir, 'config'));
   const pattern =
     '^core\\.(ignorecase|precomposeunicode|filemode|symlinks|hookspath|sharedrepository)$|^extensions\\.refstorage$';
   const settings = (await git(io, ['config', '--local', '--get-regexp', pattern], { cwd, gitDir })).out.split('\n');

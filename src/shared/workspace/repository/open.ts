@@ -3,15 +3,20 @@
  * ignores), a run number and a branch. Inspection uses the user's git configuration, including their trusted directories and
  * ignore rules.
  */
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { delimiter, join, resolve } from 'node:path';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
-import { readConversions, unconfiguredFilterMessage } from './filters.ts';
-import { findRepository, git, type GitIo, repositoryAt, type Repository } from './git.ts';
+import { readCommit, resolveCommits } from './commits.ts';
+import { readCheckoutSettings, readConversions, unconfiguredFilterMessage } from './filters.ts';
+import { fileStamp, findRepository, git, type GitIo, repositoryAt, type Repository } from './git.ts';
+import { GITLINK, isNamed } from './index-file.ts';
 import { baseRef, runBranchRef } from './names.ts';
+import { readBlobTexts } from './objects.ts';
 import { deleteRefs, moveRef, readRef } from './refs.ts';
 import { readTombstone, removedRuns } from './run-claims.ts';
+import { listTreeEntries, type TreeEntry } from './trees.ts';
 
 export interface OpenRepository {
   readonly ok: true;
@@ -66,13 +71,20 @@ export async function gitVersion(
   return { ok: true, version };
 }
 
+/** The stamps of the git programs on PATH when the version was last accepted. It is checked again if they change. */
+const acceptedPrograms = new WeakMap<GitIo, string>();
+
 /** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
   const directoryStat = await stat(cwd).catch(() => null);
   if (directoryStat?.isDirectory() !== true)
     return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
-  const usable = await gitVersion(io, cwd);
-  if (!usable.ok) return usable;
+  const programs = (process.env.PATH ?? '').split(delimiter).map((directory) => fileStamp(resolve(cwd, directory, 'git')));
+  if (acceptedPrograms.get(io) !== programs.join()) {
+    const usable = await gitVersion(io, cwd);
+    if (!usable.ok) return usable;
+    acceptedPrograms.set(io, programs.join());
+  }
   const repository = await findRepository(io, cwd);
   return 'error' in repository ? noRepository(repository.error, cwd) : { ...repository, ok: true };
 }
@@ -90,12 +102,9 @@ export async function openRepository(
   if (!found.ok) return found;
   const { top, gitDir, commonDir, objectFormat } = found;
   const asUser = { cwd: top, asUser: true };
-  const start = base === undefined ? 'HEAD' : await resolveCommit(io, top, base.commit);
-  if (start === null) return repositoryError(`${top} has no commit ${base!.commit}`, 'fetch it first');
-  const [head, status, config, shallow] = await Promise.all([
-    // `--branches` also prints a branch named `skein`, which would block the names `skein/<run>`. The pattern is `skei[n]`
-    // because git would expand a plain `skein` to `skein/*`.
-    git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser),
+  const repository = await repositoryAt(io, top);
+  const [[sha = null, conflictingBranch], status, config] = await Promise.all([
+    resolveCommits(io, top, [base?.commit ?? 'HEAD', 'refs/heads/skein']),
     base !== undefined
       ? { out: `# branch.head ${base.branch}` }
       : git(
@@ -103,31 +112,34 @@ export async function openRepository(
           ['status', '--porcelain=v2', '--branch', '-z', '--untracked-files=normal', '--ignore-submodules=all', '--no-renames'],
           asUser,
         ),
-    git(io, ['config', '--get-regexp', '^(core\\.sparsecheckout|extensions\\.partialclone|remote\\..*\\.promisor)$'], asUser),
-    stat(join(commonDir, 'shallow')).then(
-      () => true,
-      () => false,
-    ),
+    readCheckoutSettings(io, repository),
   ]);
-  const [sha = '', headTree = '', conflictingBranch = ''] = head.out.trim().split('\n');
-  if (conflictingBranch !== '') {
+  if (sha === null && base !== undefined) return repositoryError(`${top} has no commit ${base.commit}`, 'fetch it first');
+  if (conflictingBranch !== null) {
     return repositoryError(
       'a branch named skein conflicts with the run branches skein/<run>',
       'rename it: `git branch -m skein <other name>`',
     );
   }
-  if (head.code !== 0)
+  if (sha === null)
     return repositoryError(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
   const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
-  const listing = await git(io, ['ls-tree', '-r', '-z', sha], { cwd: top, gitDir });
-  const entries = listing.out.split('\0');
-  // 160000 is git's file mode for a submodule.
-  const submodules = entries.filter((entry) => entry.startsWith('160000 ')).map((entry) => entry.slice(entry.indexOf('\t') + 1));
-  const filters = await filterNotes(io, found, entries);
-  const sparse = /^core\.sparsecheckout true$/im.test(config.out);
-  const partial = /^(extensions\.partialclone|remote\..*\.promisor) /im.test(config.out);
+  const { tree: headTree } = await readCommit(io, sha, asUser);
+  let entries: readonly (readonly [string, TreeEntry])[];
+  try {
+    entries = [...(await listTreeEntries(io, { cwd: top, gitDir }, headTree))];
+  } catch (error) {
+    if (!(error instanceof ActivityError)) throw error;
+    return repositoryError(error.message, 'if this is a partial clone, fetch what is missing with `git fetch --refetch`');
+  }
+  const submodules = entries.flatMap(([path, { mode }]) => (mode === GITLINK ? path : []));
+  const attributes = entries.flatMap(([path, entry]) => (isNamed(path, '.gitattributes') ? entry.sha : []));
+  const filters = await filterNotes(io, repository, attributes);
+  const shallow = existsSync(join(commonDir, 'shallow'));
+  const sparse = config.get('core.sparsecheckout')?.toLowerCase() === 'true';
+  const partial = [...config.keys()].some((key) => /\.(partialclone|promisor)$/.test(key));
   const notes: string[] = [];
   const samplePaths = changes.slice(0, DIRTY_SAMPLE).join(', ');
   if (changes.length > 0)
@@ -158,26 +170,21 @@ export async function openRepository(
 
 /** Resolves a revision such as `origin/main` to a commit id, or null. */
 export async function resolveCommit(io: GitIo, top: string, revision: string): Promise<string | null> {
-  if (revision.includes('\0')) return null;
-  const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${revision}^{commit}`];
-  return /^([0-9a-f]+)\n$/.exec((await git(io, args, { cwd: top, asUser: true })).out)?.[1] ?? null;
+  return (await resolveCommits(io, top, [revision]))[0] ?? null;
 }
 
 /**
  * Returns notes on how git filters make the agents' workspaces differ from the user's tree, and whether Git LFS is used. A filter
- * that a `.gitattributes` file names may be missing from the user's configuration (`drivers`). `entries` are lines of `ls-tree`
- * output.
+ * that a `.gitattributes` file names may be missing from the user's configuration (`drivers`). `blobs` are those files' ids.
  */
 async function filterNotes(
   io: GitIo,
   repository: Repository,
-  entries: readonly string[],
+  blobs: readonly string[],
 ): Promise<{ readonly lfs: boolean; readonly notes: readonly string[] }> {
   const { top, gitDir } = repository;
-  const blobs = entries.filter((entry) => /[\t/]\.gitattributes$/.test(entry)).map((entry) => `${entry.split(/[ \t]/)[2]}\n`);
-  if (blobs.length === 0) return { lfs: false, notes: [] };
-  const { out } = await git(io, ['cat-file', '--batch'], { cwd: top, gitDir, stdin: blobs.join('') });
-  const names = new Set([...out.matchAll(/^[^#\n].*\sfilter=(\S+)/gm)].map(([, name]) => name!));
+  const rules = [...(await readBlobTexts(io, { cwd: top, gitDir }, blobs)).values()].join('\n');
+  const names = new Set([...rules.matchAll(/^[^#\n].*\sfilter=(\S+)/gm)].map(([, name]) => name!));
   if (names.size === 0) return { lfs: false, notes: [] };
   const { drivers } = await readConversions(io, repository);
   const notes = [...names].flatMap((name) => {

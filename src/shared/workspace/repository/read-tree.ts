@@ -1,7 +1,8 @@
 /** Reads the files of a commit from git's objects, independently of the working tree. */
-import { readCommit } from './commits.ts';
+import { cachedCommit, readCommit } from './commits.ts';
 import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
-import { listTreeFiles } from './trees.ts';
+import { FULL_ID } from './objects.ts';
+import { listTreeEntries, listTreeFiles } from './trees.ts';
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // ample for the manifests and scripts that callers parse
 
@@ -17,14 +18,14 @@ export async function listBlobIds(io: GitIo, options: GitOptions, commit: string
   return listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
 }
 
+/** `commit` may also be the id of a tree. Throws `ActivityError` if git cannot list it. */
 export async function readTree(io: GitIo, top: string, commit: string): Promise<ReadTree> {
   const repository = await repositoryAt(io, top);
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  const listed = await git(io, ['ls-tree', '-r', '-z', '--name-only', commit], inside);
-  const treeFiles = listed.out.split('\0').filter((path) => path !== '');
-  const paths = new Set(treeFiles);
+  const known = FULL_ID.test(commit) ? cachedCommit(commit) : await readCommit(io, commit, inside);
+  const paths = await listTreeEntries(io, inside, known?.tree ?? commit);
   return {
-    treeFiles,
+    treeFiles: [...paths.keys()],
     async readFile(path) {
       if (!paths.has(path)) return null;
       const shown = await git(io, ['cat-file', 'blob', `${commit}:${path}`], { ...inside, outputBytesMax: TEXT_BYTES_MAX });

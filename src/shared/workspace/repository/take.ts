@@ -28,6 +28,7 @@ import {
 } from './git.ts';
 import { type Entry, isNamed, parseIndex } from './index-file.ts';
 import { changeRef } from './names.ts';
+import { FULL_ID, TextCache } from './objects.ts';
 import { keepRef } from './refs.ts';
 import { classifyChanges, tryLstat } from './classify-changes.ts';
 import { stage } from './stage.ts';
@@ -276,6 +277,13 @@ function readStagedEntries(index: string, baseIndex: Buffer, repository: Reposit
   return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
 }
 
+const listings = new TextCache();
+
+/** Returns the output of `diff-tree -r -z --raw --numstat -M`, if `diffTrees` has recently compared the same two objects. */
+export function cachedDiffListing({ cwd }: GitOptions, from: string, to: string): string | undefined {
+  return FULL_ID.test(from) && FULL_ID.test(to) ? listings.get(`${cwd} ${from} ${to}`) : undefined;
+}
+
 /** Returns the changed files and the patch. The patch is null if it is too large even without binary data. */
 export async function diffTrees(
   io: GitIo,
@@ -293,7 +301,9 @@ export async function diffTrees(
     if (done.code !== 0) throw gitFailure(listing, options, done);
     // An empty field separates the listing from the patch.
     const end = done.bytes.indexOf('\0\0');
-    return { files: fileChanges(done.bytes.toString('utf8', 0, end + 1)), diff: done.bytes.subarray(end + 2) };
+    const listed = done.bytes.toString('utf8', 0, end + 1);
+    listings.set(`${options.cwd} ${from} ${to}`, listed);
+    return { files: fileChanges(listed), diff: done.bytes.subarray(end + 2) };
   }
   return { files: fileChanges(await gitOk(io, [...listing, from, to], options)), diff: null };
 }

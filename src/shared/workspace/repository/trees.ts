@@ -104,13 +104,18 @@ export async function mergeDisjoint(
 
 /** Maps the path of every non-folder entry in a tree to its object id, in git's order. */
 export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
-  const files = new Map<string, string>();
+  return new Map([...(await listTreeEntries(io, options, tree))].map(([path, { sha }]) => [path, sha]));
+}
+
+/** Like `listTreeFiles`, but with the modes. */
+export async function listTreeEntries(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, TreeEntry>> {
+  const files = new Map<string, TreeEntry>();
   // Adds a folder's files to `files`. Returns false if `trees` lacks the folder or one of its subfolders.
   const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
     const entries = trees.get(sha);
     if (entries === undefined) return false;
     for (const [name, entry] of entries) {
-      if (entry.mode !== FOLDER) files.set(utf8(folder + name), entry.sha);
+      if (entry.mode !== FOLDER) files.set(utf8(folder + name), entry);
       else if (!visit(entry.sha, `${folder}${name}/`, trees)) return false;
     }
     return true;

@@ -1,5 +1,6 @@
 /** Reads committed files from git's objects, so that no ignored, untracked or linked file can reach a prompt. */
 import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
+import { readObjects } from '../../../../shared/workspace/repository/objects.ts';
 
 export interface TreeFile {
   readonly path: string;
@@ -85,17 +86,12 @@ export class GitObjects {
     const wanted = [...sizes.out.matchAll(/^(\w+) blob (\d+)$/gm)].filter(
       ([, , size]) => Number(size) <= FILE_BYTES_MAX && (total += Number(size)) <= READ_BYTES_MAX,
     );
-    if (wanted.length === 0) return texts;
-    const stdin = `${wanted.map(([, id]) => id).join('\n')}\n`;
-    const { bytes } = await git(this.#io, ['cat-file', '--batch'], { ...this.#options, stdin });
-    let at = 0;
-    for (const [header, id, size] of wanted) {
-      if (bytes.toString('latin1', at, at + header.length) !== header)
-        throw new Error(`git cat-file did not return the object ${id}`);
-      const content = bytes.subarray(at + header.length + 1, at + header.length + 1 + Number(size));
-      // Each object is a header line, its content and a line feed.
-      at += header.length + content.length + 2;
-      if (!content.includes(0)) texts.set(id!, content.toString('utf8'));
+    const ids = wanted.map(([, id]) => id!);
+    const objects = await readObjects(this.#io, this.#options, ids);
+    for (const id of ids) {
+      const content = objects.get(id)?.content;
+      if (content === undefined) throw new Error(`git cat-file did not return the object ${id}`);
+      if (!content.includes(0)) texts.set(id, content.toString('utf8'));
     }
     return texts;
   }

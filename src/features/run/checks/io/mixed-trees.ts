@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import {
-  git,
   type GitIo,
   gitOk,
   type GitOptions,
@@ -16,6 +15,8 @@ import {
   runtimeDirectory,
 } from '../../../../shared/workspace/repository/git.ts';
 import { runtimeGitPath } from '../../../../shared/workspace/repository/names.ts';
+import { readBlobTexts } from '../../../../shared/workspace/repository/objects.ts';
+import { cachedDiffListing } from '../../../../shared/workspace/repository/take.ts';
 
 export interface FileVersion {
   readonly mode: string;
@@ -57,9 +58,10 @@ export class TreeEditor {
 
   /** Lists the changed files. A renamed file appears twice, as removed and as added. */
   async changes(from: string, to: string): Promise<ChangedFile[]> {
-    const fields = (await gitOk(this.#io, ['diff-tree', '-r', '-z', '--raw', '-M', from, to], this.#git)).split('\0');
+    const args = ['diff-tree', '-r', '-z', '--raw', '-M', from, to];
+    const fields = (cachedDiffListing(this.#git, from, to) ?? (await gitOk(this.#io, args, this.#git))).split('\0');
     const changes: ChangedFile[] = [];
-    for (let at = 0; at + 1 < fields.length; at += 2) {
+    for (let at = 0; fields[at]?.startsWith(':') === true; at += 2) {
       const [oldMode = '', newMode = '', oldSha = '', newSha = '', status = ''] = fields[at]!.slice(1).split(' ');
       const before = status === 'A' ? null : { mode: oldMode, sha: oldSha };
       const after = status === 'D' ? null : { mode: newMode, sha: newSha };
@@ -74,18 +76,9 @@ export class TreeEditor {
   async load(versions: readonly (FileVersion | null | undefined)[]): Promise<void> {
     // Git modes that start with 100 are regular files, as opposed to links and submodules.
     const regular = versions.flatMap((version) => (version?.mode.startsWith('100') === true ? [version.sha] : []));
-    const wanted = [...new Set(regular)].filter((sha) => !this.#texts.has(sha));
-    if (wanted.length === 0) return;
-    // For each object, git prints a line `<sha> <type> <size>`, the content and a newline (byte 10).
-    const { bytes } = await git(this.#io, ['cat-file', '--batch'], { ...this.#git, stdin: `${wanted.join('\n')}\n` });
-    let at = 0;
-    for (const sha of wanted) {
-      const start = bytes.indexOf(10, at) + 1;
-      const size = Number(bytes.toString('utf8', at, start).split(' ')[2]);
-      if (start === 0 || !Number.isInteger(size)) return;
-      this.#texts.set(sha, size > TEXT_BYTES_MAX ? null : bytes.toString('utf8', start, start + size));
-      at = start + size + 1;
-    }
+    const wanted = regular.filter((sha) => !this.#texts.has(sha));
+    const texts = await readBlobTexts(this.#io, this.#git, wanted, TEXT_BYTES_MAX);
+    for (const sha of wanted) this.#texts.set(sha, texts.get(sha) ?? null);
   }
 
   /** Returns null unless the version is a regular file of at most 4 MiB that was passed to `load`. */

@@ -73,7 +73,8 @@ export async function allDigests(context: ApiContext): Promise<RunDigest[]> {
 /** The tasks that need a person: those of all runs, or of `only` one. Empty outside a git repository. */
 export async function taskList(context: ApiContext, only?: string): Promise<TaskList> {
   const runs = await context.repository();
-  return runs === null ? { waiting: [], working: [], dismissed: [], landed: new Map(), unreadable: [] } : listTasks(runs, only);
+  if (runs === null) return { waiting: [], working: [], dismissed: [], landed: new Map(), unreadable: [] };
+  return context.isSnapshot === true ? context.shared(`tasks ${only}`, () => listTasks(runs, only)) : listTasks(runs, only);
 }
 
 export function heldChange(waiting: WaitingTask): HeldChange {
