@@ -28,6 +28,7 @@ export class ActorSlot {
       return id;
     };
     const generateId = journaled ? nextRecordedId : nextId;
+
     this.room = actor;
     this.#context = {
       now: 0,

@@ -101,6 +101,7 @@ export class Admission {
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
     const signatureRefusal = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
     if (signatureRefusal !== null) return { ok: false, refusal: signatureRefusal, authentic: false };
+
     const target = this.#targets.get(envelope.type);
     if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
     // If the sender routed an agent's message to this host (`place`), it is admitted even though the agent may have left. It
@@ -111,6 +112,7 @@ export class Admission {
         `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#hostAddress}`,
       );
     }
+
     const timeRefusal = outOfTime(envelope, now);
     if (timeRefusal !== null) return { ok: false, refusal: timeRefusal, authentic: true };
     const { contract, room, namesSender } = target;
@@ -120,6 +122,7 @@ export class Admission {
         `the ttl of ${envelope.type} must be ${contract.ttlMin} to ${contract.ttlMax} ms, got ${envelope.ttl}`,
       );
     }
+
     // The sender used another version of the contract, so convert the data to this host's version.
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
@@ -132,6 +135,7 @@ export class Admission {
         `${envelope.type}, sent with contract hash ${hashPrefix}, does not match its contract: ${projected.findings.join('; ')}`,
       );
     }
+
     if (contract.check(envelope.data)) return checkSender(envelope, room, namesSender);
     return rejected('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
   }

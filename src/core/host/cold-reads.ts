@@ -77,6 +77,7 @@ export class ColdReads<T> {
   /** Sends all new requests to the store in one call. */
   flush(): void {
     if (this.#unsent.length === 0) return;
+
     const reads: Read<T>[] = [];
     const queries: StoreQuery[] = [];
     for (const read of this.#unsent) {
@@ -86,9 +87,11 @@ export class ColdReads<T> {
       reads.push(read);
       queries.push(query);
     }
+
     if (reads.length < this.#unsent.length) this.#onAnswered(null);
     this.#unsent = [];
     if (reads.length === 0) return;
+
     this.#store.readRecords(queries, (error, answers) => {
       if (error !== null) return this.#onAnswered(error);
       for (const [i, read] of reads.entries()) {

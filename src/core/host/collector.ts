@@ -19,6 +19,7 @@ export class Collector {
 
   constructor(room: string, version: number, nextId: () => Id) {
     this.#actor = room;
+
     // These are plain properties instead of class methods, because code that wraps an actor copies this object with `...`.
     this.effects = {
       put: (table, key, value) => this.#current().put(room, version, table, key, value),

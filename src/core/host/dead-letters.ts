@@ -96,6 +96,7 @@ export class DeadLetters {
     const bytes = chars > MESSAGE_CHARS_MAX ? null : newLetter.bytes;
     const omitted =
       chars > MESSAGE_CHARS_MAX ? `the message was not kept (${chars} characters, the limit is ${MESSAGE_CHARS_MAX}): ` : '';
+
     const last: host.DeadTry = { at: now, reason: refusal.reason, detail: (omitted + refusal.detail).slice(0, DETAIL_MAX) };
     const all = [...(known?.history ?? []), ...history, last];
     const { kind, room, type, source, audience, order, gated } = newLetter;
@@ -116,17 +117,20 @@ export class DeadLetters {
       history: all.slice(-HISTORY_MAX),
       triesTotal: (known?.triesTotal ?? 0) + history.length + 1,
     };
+
     const text = canonicalJson(letter);
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, text);
     this.#changed(key, letter, batch);
     this.index.add(letter, text.length, batch);
     if (!this.isIndexing) this.index.markComplete(batch);
+
     const attested = attestedFields(letter);
     this.#recent.set(key, attested);
     if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value!);
     const body = { letter: key, ...attested, reason: last.reason, detail: last.detail };
     batch.audit({ kind: 'input.refused', body }, id(), host.letterMessageId(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
+
     if (!host.isInvalidRecord(letter)) return;
     batch.measures.push({ name: 'skein_host_invalid_records_total', value: 1 });
     for (let oldest = this.index.dropOldestInvalid(batch); oldest !== null; oldest = this.index.dropOldestInvalid(batch)) {

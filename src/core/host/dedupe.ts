@@ -97,11 +97,13 @@ export class Dedupe {
     this.#hasOlderKeys = true;
     const state = this.#ensureState(until, batch);
     if (!key.startsWith('["') && until > state.bareUntil) this.#saveState({ ...state, bareUntil: until }, batch);
+
     // An agent's keys are converted at once, because the agent may move at any time, and its keys are then read from the store.
     if (agent !== null) {
       this.inherit({ key, until, result }, agent, now, batch);
       return remove(LEGACY_KEYS_TABLE, record, batch);
     }
+
     const name = this.#recordKey(key);
     const slot = this.#slots.get(name) ?? new Slot(name, null);
     if (!isUnexpired(slot.kept, until)) slot.kept = { until, result };
@@ -206,10 +208,12 @@ export class Dedupe {
       (records, now, batch) => {
         const expired = records.filter(({ value }) => !isUnexpired(parseStoredKey(value), now));
         for (const { key } of expired) remove(KEYS_TABLE, key, batch);
+
         if (records.length < SWEEP_PAGE) {
           this.#isSweeping = false;
           return this.#saveState({ ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' }, batch);
         }
+
         const sweptTo = records.at(-1)!.key;
         if (expired.length > 0) this.#saveState({ ...this.#state!, sweptTo }, batch);
         this.#sweep(sweptTo);

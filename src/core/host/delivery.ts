@@ -59,6 +59,7 @@ export class Delivery {
     const { contract, revokes } = draft;
     const original = this.#makeEnvelope(send, now, sequence);
     if (revokes !== undefined) this.#revoke(room, revokes, original, now, batch);
+
     const gated = contract.risk === 'gated';
     let envelope = original;
     if (gated) {
@@ -82,12 +83,14 @@ export class Delivery {
       }
       envelope = approved.envelope;
     }
+
     const local = this.#isLocal(envelope);
     if (send.data === null) {
       if (local) send.local = new Message(envelope, null, null, null);
       else send.ephemeral = envelope;
       return;
     }
+
     const text = envelope.data === draft.data ? send.data : canonicalJson(envelope.data);
     if (local) send.local = this.#storeLocalMessage(envelope, text, batch);
     else send.pending = this.#addToOutbox(envelope, room, sendOrderingKey(send), gated, [], text, batch);
@@ -135,6 +138,7 @@ export class Delivery {
       source = `host:${this.#options.realm}/${this.#options.host}/${room}`;
       this.#sources.set(room, source);
     }
+
     const { contract } = draft;
     return {
       type: contract.type,
@@ -175,6 +179,7 @@ export class Delivery {
     const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
     this.#auditDecision(original.id, approved, now, batch);
     if (!approved.ok) return approved.refusal;
+
     this.#letters.remove(letter.key, batch);
     const { room, order, gated, history } = letter;
     const { envelope } = approved;
@@ -182,6 +187,7 @@ export class Delivery {
       enqueue(this.#storeLocalMessage(envelope, canonicalJson(envelope.data), batch));
       return null;
     }
+
     const pending = this.#addToOutbox(envelope, room, order, gated, history, canonicalJson(original.data), batch);
     if (pending !== null) batch.after.push({ run: () => this.#peers.transmit(pending) });
     return null;

@@ -58,14 +58,17 @@ export class Dispatcher {
       if (typeof reader === 'function') return { kind: 'host-records', onRecords: reader, records };
       return { kind: 'records', read: reader, records };
     }
+
     const unparked = intake.unpark();
     if (unparked !== null) return unparked;
     if (urgent.length > 0) return urgent.shift()!;
+
     for (let key = timers.due(now); key !== null; key = timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
       // Skip a timer that has made its actor throw too often, because it is already a dead letter.
       if (failures.isEmpty || !failures.isExhausted(inputName(timer))) return timer;
     }
+
     this.#starvedTurns = 0;
     return letterRecovery.isBusy ? null : intake.next(isHeld);
   }
@@ -77,6 +80,7 @@ export class Dispatcher {
     // These inputs only write to the ledger. They stay in `unwritten`, which survives a reload, until their batch is durable.
     if (input.kind === 'audit' || input.kind === 'key' || input.kind === 'halt')
       batch.after.push({ run: () => unwritten.delete(input) });
+
     switch (input.kind) {
       case 'message':
         return current.intake.handle(input, now, batch);

@@ -9,7 +9,7 @@
  * A *fence* is a fencing token: an actor raises it to replace an activity under the same key. In a *reload*, the host rebuilds
  * its actors from the store after a failure, while this adapter and its running activities live on.
  */
-import { HALT_MODES, type HaltMode } from '../protocol/halts/halt-levels.ts';
+import { HALT_MODES, type HaltMode, type WorkPhase } from '../protocol/halts/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
@@ -111,6 +111,7 @@ export class EffectAdapter {
         actions.push(() => this.cancel(current));
         continue;
       }
+
       if (current !== undefined) actions.push(() => this.cancel(current));
       const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
       this.#track(at, flight);
@@ -120,6 +121,7 @@ export class EffectAdapter {
         batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
       actions.push(() => this.#start(flight));
     }
+
     return actions;
   }
 
@@ -127,10 +129,12 @@ export class EffectAdapter {
   finish(flight: InFlight, outcome: ActivityOutcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
     const { request, at } = flight;
     if (this.#inFlight.get(at) !== flight) return false;
+
     this.#inFlight.delete(at);
     batch.finished.push(flight);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
+
     // An outcome's content is stored only in the journal, which is not signed. Its hash goes into the ledger, so that tampering
     // can be detected.
     const { journal } = this.#options;
@@ -163,17 +167,20 @@ export class EffectAdapter {
       if (cancelled === true) this.cancel(inherited);
       return void batch.after.push({ run: () => this.#start(inherited) });
     }
+
     const rerun = stored.kind !== 'once';
     const flight = inFlight(at, rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
     this.#track(at, flight);
     const refusal = findFailure(flight);
     if (refusal !== null) return this.#reportOutcome(flight, { status: 'refused', refusal });
+
     if (!rerun) {
       this.#reportPosition(stored);
       return this.#reportOutcome(flight, UNKNOWN);
     }
     if (cancelled === true)
       return this.#reportOutcome(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
+
     put(batch, at, canonicalJson(flight.request));
     batch.after.push({ run: () => this.#start(flight) });
   }
@@ -237,11 +244,13 @@ export class EffectAdapter {
     if (this.#inFlight.get(flight.at) !== flight) return; // it was replaced in the meantime
     if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#reportOutcome(flight, flight.prevented);
+
     const attempt = flight.attemptKey;
     // A cancelled attempt with the same key and fence may still be running. This attempt then starts after it, so that the two
     // never overlap.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
+
     const authorized = this.#authorize(flight);
     if ('reason' in authorized) {
       const { decision } = flight;
@@ -254,6 +263,7 @@ export class EffectAdapter {
         ...(isFrozen ? { isFrozen } : {}),
       });
     }
+
     flight.started = true;
     this.#running.set(attempt, flight);
     this.#options.activities.start(authorized, (outcome) => {
@@ -281,9 +291,12 @@ export class EffectAdapter {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') authorized = { ...request, payload: decision.input };
     }
+
     // Classify the work, because each halt level allows different kinds: `reducing` only winds work down, `continuing` belongs to
     // work that was already accepted, and `new` is the rest.
-    const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
+    let phase: WorkPhase = 'continuing';
+    if (request.reduces === true) phase = 'reducing';
+    else if (this.#admission().startingWork.has(request.room)) phase = 'new';
     return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(authorized) ?? authorized;
   }
 

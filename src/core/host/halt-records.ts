@@ -43,6 +43,7 @@ export class HaltRecords {
     // After a gap, `epoch` does not advance until the log is read again, because the missing record may halt another scope.
     if (record.epoch === this.#epoch + 1) this.#epoch = record.epoch;
     this.#highest = Math.max(this.#highest, record.epoch);
+
     let scope = this.#byScope.get(record.scope);
     if (scope === undefined) this.#byScope.set(record.scope, (scope = { halts: new Map(), ended: new Set(), worst: null }));
     if (record.state === 'RUNNING') {
@@ -55,6 +56,7 @@ export class HaltRecords {
       assert(this.#count <= HALTS_MAX, `the halt record has more than ${HALTS_MAX} halts`);
       scope.halts.set(record.epoch, record);
     }
+
     scope.worst = mostSevereHalt(scope);
     return true;
   }
@@ -83,6 +85,7 @@ export class HaltRecords {
       return halted(
         `${record.scope} is ${state} (${haltId(record.clusterEpoch ?? record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
       );
+
     if (lease === null) return halted('this host has no permission lease: waiting for one from the machine with the halt record');
     if (lease.until <= monotonic)
       return halted(`the permission lease of this host expired ${monotonic - lease.until} ms ago: waiting for a new one`);
@@ -105,7 +108,8 @@ function severity({ state }: HaltRecord): number {
 function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
   let worst: HaltRecord | null = null;
   for (const halt of halts.values()) {
-    if (ended.has(halt.epoch) && (halt.state === 'RUNNING' || HALT_MODES[halt.state].liftedBy !== null)) continue;
+    const isLifted = ended.has(halt.epoch) && (halt.state === 'RUNNING' || HALT_MODES[halt.state].liftedBy !== null);
+    if (isLifted) continue;
     const severer = worst === null ? 1 : severity(halt) - severity(worst);
     if (worst === null || severer > 0 || (severer === 0 && halt.epoch < worst.epoch)) worst = halt;
   }

@@ -50,18 +50,16 @@ export class HeldLease {
     const { register, key, who, ttlMs, graceMs } = options;
     this.#options = options;
     this.#contender = new LeaseContender(who, ttlMs, graceMs);
+
     this.#unwatch = register.watch(key, (change) => {
-      if (
-        this.#isAbandoned ||
-        change.key !== key ||
-        change.value === null ||
-        change.revision <= this.#revision ||
-        this.#isRequestPending
-      )
-        return;
+      if (this.#isAbandoned || change.key !== key || change.value === null) return;
+      const isKnown = change.revision <= this.#revision;
+      if (isKnown || this.#isRequestPending) return;
+
       this.#observeEntry({ ...change, value: change.value });
       if (!this.#held) this.#step();
     });
+
     this.#read();
   }
 
@@ -126,6 +124,7 @@ export class HeldLease {
     const requestedAt = now();
     const next = this.#contender.next(requestedAt);
     if (next.do === 'wait') return this.#scheduleStep(next.ms);
+
     this.#isRequestPending = true;
     register.swap(key, this.#revision, JSON.stringify(next.record), (error, swapped) => {
       if (!this.#isAbandoned && error === null && swapped!.ok) {
@@ -133,6 +132,7 @@ export class HeldLease {
         this.#contender.wrote(next.record, now());
         this.#onLeaseWritten(requestedAt, next.record.token);
       }
+
       if (!this.#finishRequest()) return;
       if (error !== null) return this.#scheduleStep(RETRY_MS);
       if (!swapped!.ok && swapped!.current !== null) this.#observeEntry(swapped!.current);

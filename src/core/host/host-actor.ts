@@ -70,11 +70,13 @@ export class HostActor {
       for (const ended of peers.acknowledged(envelope, now, batch)) this.ended(ended, now, batch);
       return null;
     }
+
     if (envelope.type === host.Breach.type) {
       const { breach, scope, detail } = envelope.data as host.Breach;
       this.#parts.observe?.({ kind: 'breach', breach, scope, source: envelope.source, detail });
       return null;
     }
+
     if (envelope.type === system.HaltIntent.type) return this.#requestHalt(envelope);
     if (envelope.type === system.AlertEvent.type) {
       if (envelope.source !== envelope.audience)
@@ -83,26 +85,32 @@ export class HostActor {
       batch.audit({ kind: 'decision', body: { ...alert, alert: alert.rule } }, this.#parts.nextId(), envelope.id, now);
       return null;
     }
+
     if (envelope.type === host.AdoptAgent.type) return this.#adopt(envelope, now, batch);
     if (envelope.type === host.ReleaseAgent.type) {
       this.#recordPlacement((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
       return null;
     }
+
     // The remaining contracts are the commands that retry, restart or drop a dead letter.
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key) ?? null;
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
+
     const isDrop = envelope.type === host.DropDead.type;
     // Refused here and not in `retry`, so that the letter keeps the handler's error as its reason.
     const futile = isDrop ? null : host.findFutileRetry(letter, from);
     if (futile !== null) return { reason: 'invalid', detail: futile };
+
     // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
     // other message the `source` is used, so that a peer cannot claim to be someone else.
-    const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
+    const isLocalOperator = envelope.source === envelope.audience && envelope.subject !== '';
+    const by = isLocalOperator ? envelope.subject : envelope.source;
     const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
     if (!isDrop) return this.retry(letter, from, now, batch);
+
     letters.remove(key, batch);
     const route = host.letterRoute(letter);
     if (route !== null) this.#parts.discard(letter.room, route, now, batch);
@@ -160,6 +168,7 @@ export class HostActor {
       );
       return tampering;
     }
+
     letters.pin(letter.key, letter);
     const refusal = this.#redeliver(letter, from, now, batch);
     if (refusal !== null) letters.add(letter, refusal, [], now, batch, nextId);
@@ -211,6 +220,7 @@ export class HostActor {
     if (halted !== null) return halted;
     if (letter.kind !== 'timer' && letter.bytes === null)
       return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };
+
     switch (letter.kind) {
       case 'timer':
         letters.remove(letter.key, batch);
@@ -228,6 +238,7 @@ export class HostActor {
         const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
         const admitted = admission.admit({ ...signed, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;
+
         const message = new Message(admitted.envelope, null, null, letter);
         letters.pin((message.pinned = letter.key), letter);
         this.#parts.enqueue(message);

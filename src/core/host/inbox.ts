@@ -31,6 +31,7 @@ export class Inbox<T> {
   /** The oldest item in the most urgent lane of an actor that is not held. */
   shift(held: (actor: string) => boolean): T | undefined {
     if (this.#size === 0) return undefined;
+
     for (let lane = 0 as Priority; lane <= 3; lane = (lane + 1) as Priority) {
       if (this.#waiting[lane] === 0) continue;
       for (let i = 0; i < this.#actors.length; i++) {
@@ -39,6 +40,7 @@ export class Inbox<T> {
         if (lanes.size === 0 || (lane > 0 && held(name))) continue;
         const item = lanes.shiftFrom(lane);
         if (item === undefined) continue;
+
         this.#size -= 1;
         this.#waiting[lane] -= 1;
         this.#next = at + 1;

@@ -99,9 +99,11 @@ export class Incarnation {
     this.#parts = parts;
     this.#events = events;
     this.#actors = actors;
+
     const actorColdTables = actors.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
     this.coldTables = [[HOST, KEYS_TABLE], [HOST, own.DEAD_TABLE], ...actorColdTables];
     this.cold = new ColdReads(options.store, this.coldTables, (error) => this.hasEnded || events.onRead(error));
+
     const admission = (this.admission = new Admission(options, halts.records, () => halts.reread()));
     const dedupe = (this.dedupe = new Dedupe({
       read: (query, onRecords) => this.cold.request(query, onRecords),
@@ -113,6 +115,7 @@ export class Incarnation {
       if (!this.hasEnded) events.onTimerChanged();
     }));
     this.#delivery = new Delivery(options, admission, letters, peers, nextId);
+
     const shared = { admission, letters, peers, dedupe, nextId };
     this.hostActor = new HostActor({
       ...shared,
@@ -128,6 +131,7 @@ export class Incarnation {
       // A dead letter names a timer as `<actor>/<key>`, whereas `Timers` separates the two with a NUL.
       fire: (key, now) => this.timers.arm(key.replace('/', '\u0000'), now),
     });
+
     this.intake = new Intake(options, {
       ...shared,
       hostActor: this.hostActor,
@@ -136,6 +140,7 @@ export class Incarnation {
       prefetch: (actor, message) => this.#prefetch(actor, message),
       afterReads: (callback) => this.cold.request({ ...LETTERS, keys: [] }, callback),
     });
+
     this.letterRecovery = new LetterRecovery({
       letters,
       read: (query, onRecords) => this.cold.request(query, onRecords),
@@ -153,8 +158,10 @@ export class Incarnation {
     const { host, seed, journal, hasTimedIds } = this.#parts.options;
     this.#ids = idSource(host, incarnation, hasTimedIds === true ? now : 0);
     this.#jitter = seededRandom(`${seed}/${host}/${HOST}/${incarnation}`);
+
     const batch = new Batch(this.cold);
     batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.nextId(), null, now);
+
     for (const actor of this.#actors) {
       assert(!this.actors.has(actor.name) && actor.name !== HOST, `two actors are named ${actor.name}: give each a unique name`);
       const random = actorRandom(seed, host, actor.name, incarnation);
@@ -162,12 +169,14 @@ export class Incarnation {
       this.actors.set(actor.name, slot);
       if (actor.startsWork === true) this.admission.startingWork.add(actor.name);
       for (const contract of actor.contracts) this.admission.register(contract, actor.name);
+
       const stored = records.filter((record) => record.room === actor.name && !this.cold.isCold(actor.name, record.table));
       for (const record of stored) checkVersion(record, actor.recordVersion);
       slot.load(parseRecords(stored), now, batch);
       this.#requestReads(batch);
       journal?.record({ room: actor.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
     }
+
     for (const record of records) if (record.room === HOST) checkVersion(record, HOST_RECORD_VERSION);
     return batch;
   }
@@ -188,25 +197,30 @@ export class Incarnation {
     const { options, effects, commits } = this.#parts;
     const slot = this.actors.get(room);
     if (slot === undefined) assert(false, `host ${options.host} has no actor named ${room}`);
+
     const ordersBefore = batch.orders.length;
     const sendsBefore = batch.sends.length;
     const buriedBefore = batch.buried.length;
     const ids = slot.handle(input, causation, now, batch);
+
     // Arm at once, so that a timer which this input has moved or cancelled does not fire later in the same turn.
     this.#armTimers(batch);
     this.#requestReads(batch);
     // Check the new activity orders now, so that an invalid order fails while the input that caused it is known.
     for (let i = ordersBefore; i < batch.orders.length; i++) effects.check(batch.orders[i]!, batch);
+
     // Route durable messages (those with `data`) now, so that they count towards their peer's backpressure before the next input
     // is chosen.
     for (let i = sendsBefore; i < batch.sends.length; i++) {
       const send = batch.sends[i]!;
       if (send.data !== null) this.#delivery.route(send, now, commits.issued + 1, batch);
     }
+
     // Create dead letters for the messages that the actor gave up on (`buried`), and remove the letters whose messages it has
     // resumed by itself (`settledLetters`).
     for (let i = buriedBefore; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
     for (const key of batch.settledLetters?.splice(0) ?? []) this.hostActor.settleLetter(key, room, now, batch);
+
     // `ids` lists the ids that the actor generated, which a replay needs. It is null if the host has no journal.
     if (ids === null) return;
     const journalClass = input.kind === 'message' ? this.admission.target(input.envelope.type)?.contract.journal : 'full';
@@ -221,10 +235,12 @@ export class Incarnation {
     const { options, effects, commits } = this.#parts;
     const now = options.clock.now();
     const sequence = willWrite(batch) ? commits.issued + 1 : commits.issued;
+
     for (const send of batch.sends) if (!send.isRouted) this.#delivery.route(send, now, sequence, batch);
     const actions = effects.writeIntents(batch, now, this.nextId);
     this.#armTimers(batch);
     for (const { name, value } of batch.measures) options.telemetry.measure(name, value);
+
     this.dedupe.flush();
     this.cold.flush();
     if (batch.writes.list.length > 0 || batch.entries.length > 0) {
@@ -234,9 +250,11 @@ export class Incarnation {
         if (!this.hasEnded) this.#events.onCommitted(error, commit);
       });
     }
+
     // A message to an actor of this host need not wait for this commit, because the receiver's own effects wait for a later
     // commit.
     for (const { local } of batch.sends) if (local !== null) this.urgent.push(local);
+
     return () => {
       for (const send of batch.sends) this.#delivery.transmit(send);
       for (const action of actions) action();

@@ -69,11 +69,13 @@ export class Intake {
       this.#options.telemetry.measure('skein_host_shed_messages_total', 1);
       return refused('overloaded', 'the message rate is far above normal, so low-priority messages are shed: try again later');
     }
+
     const admitted = this.#parts.admission.admit(envelope, now);
     const delivered: Delivered = admitted.ok
       ? this.#enqueue(admitted.envelope, admitted.room, acknowledge, envelope, now)
       : { ok: false, refusal: admitted.refusal };
     if (delivered.ok) return delivered;
+
     // A message without a signing key is a caller's mistake or comes from an unknown sender, so it is not reported as a breach.
     if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '')
       this.#reportBreach('bad-signature', envelope.source, delivered.refusal.detail);
@@ -196,27 +198,33 @@ export class Intake {
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
+
     // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor resumed the message by
     // itself, or an operator dropped the letter.
     if (letter !== null && outbox === null && letters.get(letter) === null)
       return this.#acknowledgeWhenDurable(input, null, null, false, batch);
+
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
       if (letter !== null) letters.remove(letter, batch);
       return this.#acknowledgeWhenDurable(input, null, earlier.result, false, batch);
     }
+
     const moved = admission.agents.moved(envelope);
     if (moved !== null) return this.#refuse(input, moved, now, batch);
     const timeRefusal = outbox === null ? outOfTime(envelope, now) : null;
     if (timeRefusal !== null) return this.#refuse(input, timeRefusal, now, batch);
+
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
       // Operators' commands are watched for signs of a stolen credential. The machines (`from`, `home`) are not known here.
       this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
-      const frozen = envelope.priority === 0 || room === host.HOST_ACTOR ? null : admission.frozen();
+      const isExemptFromFreeze = envelope.priority === 0 || room === host.HOST_ACTOR;
+      const frozen = isExemptFromFreeze ? null : admission.frozen();
       if (frozen !== null) return this.#refuse(input, frozen, now, batch);
     }
+
     let approved = envelope;
     if (contract.risk === 'gated') {
       const gated = admission.gate(envelope, contract, now, letter !== null);
@@ -231,11 +239,13 @@ export class Intake {
       }
       approved = gated.envelope;
     }
+
     batch.answer = null;
     if (room === host.HOST_ACTOR) {
       const refusal = hostActor.handle(approved, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
     } else this.#parts.feed(room, approved, now, batch);
+
     const result = batch.answer as string | null;
     if (lookup !== null) {
       const agent = admission.agents.has(envelope.audience) ? envelope.audience : null;
@@ -279,6 +289,7 @@ export class Intake {
     const target = admission.target(type);
     const gated = target?.contract.risk === 'gated';
     const key = `${kind}/${id}`;
+
     const newLetter = {
       key,
       kind,
@@ -299,6 +310,7 @@ export class Intake {
     const { dedupe } = this.#parts;
     const failure = this.#parts.findFailure(envelope);
     if (failure !== null) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter: ${failure}`);
+
     const lookup = this.#lookUp(envelope, false, now);
     const earlier = lookup?.earlier(now) ?? null;
     if (lookup !== null && earlier?.isDurable === true) {
@@ -306,6 +318,7 @@ export class Intake {
       const detail = `${envelope.source} already sent this message: ${lookup.deed}`;
       return { ok: false, refusal: { reason: 'duplicate', detail }, result: earlier.result };
     }
+
     const message = new Message(envelope, null, acknowledge, null, received, lookup);
     if (!this.inbox.push(actor, message, priority)) {
       if (lookup !== null) dedupe.release(lookup, false);
@@ -322,7 +335,8 @@ export class Intake {
   #acknowledgeWhenDurable(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
     if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
     const isLocal = input.outbox !== null; // nobody waits for a local message, but `settled` still measures its latency
-    if (!hasKey && !isLocal && input.acknowledge === null && this.#waitingPeer(input.envelope, refusal) === null) return;
+    const needsSettling = hasKey || isLocal || input.acknowledge !== null || this.#waitingPeer(input.envelope, refusal) !== null;
+    if (!needsSettling) return;
     batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
 

@@ -78,8 +78,9 @@ export class LetterIndex {
   /** If the invalid records exceed their limits, counts the oldest as dropped and returns its key. Otherwise returns null. */
   dropOldestInvalid(batch: Batch): string | null {
     const { size } = this.#invalid;
-    if (this.#state === null || size <= 1 || (size <= INVALID_RECORDS_MAX && this.#invalidChars <= INVALID_CHARS_MAX))
-      return null;
+    const isWithinLimits = size <= INVALID_RECORDS_MAX && this.#invalidChars <= INVALID_CHARS_MAX;
+    if (this.#state === null || size <= 1 || isWithinLimits) return null;
+
     const oldest = this.#invalid.values().next().value!;
     this.remove(oldest, batch);
     this.#saveState({ invalidDropped: this.#state.invalidDropped + 1 }, batch);

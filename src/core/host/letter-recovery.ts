@@ -65,6 +65,7 @@ export class LetterRecovery {
         batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
       }
       if (records.length === PAGE) return this.#index(records.at(-1)!.key);
+
       letters.isIndexing = false;
       letters.index.sort();
       if (after !== undefined || records.length > 0) letters.index.markComplete(batch);

@@ -84,6 +84,7 @@ export class Outbox {
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
     const record = `{"envelope":${text},"gated":${gated},"history":${tries},"order":${canonicalJson(order)},"room":${canonicalJson(room)}}`;
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, record);
+
     const pending: Pending = {
       envelope,
       room,
@@ -137,6 +138,7 @@ export class Outbox {
     const { envelope, withheld } = pending;
     if (withheld !== null) addFailedAttempt(pending, withheld, now);
     pending.withheld = null;
+
     const last = pending.history.at(-1);
     const cause =
       last === undefined ? `no acknowledgement from ${envelope.audience}` : `last error was ${last.reason}: ${last.detail}`;
@@ -149,6 +151,7 @@ export class Outbox {
       const detail = `message ${envelope.id} was not delivered after ${REDELIVERIES_MAX + 1} attempts: ${cause}`;
       return this.#end(pending, { reason: last?.reason ?? 'timed-out', detail }, batch);
     }
+
     pending.redeliveries += 1;
     this.#storeAttempts(pending, batch);
     return null;
@@ -213,12 +216,14 @@ export class Outbox {
       peer = { pending: 0, bytes: 0, byRoom: new Map(), lines: new Map() };
       this.#peers.set(envelope.audience, peer);
     }
+
     const wasOverfull = isOverfull(peer);
     this.#pending.set(envelope.id, pending);
     peer.pending += 1;
     peer.bytes += bytes;
     peer.byRoom.set(room, (peer.byRoom.get(room) ?? 0) + 1);
     if (!wasOverfull && isOverfull(peer)) this.#overfullPeers += 1;
+
     if (order === null) return true;
     const queue = peer.lines.get(order);
     if (queue === undefined) peer.lines.set(order, [pending]);
@@ -243,9 +248,11 @@ export class Outbox {
     else peer.byRoom.set(room, left);
     if (wasOverfull && !isOverfull(peer)) this.#overfullPeers -= 1;
     if (peer.pending === 0) this.#peers.delete(envelope.audience);
+
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, null);
     if (pending.redeliveries > 0 || pending.history.length > 0)
       batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, null);
+
     if (order === null) return { pending, refusal, next: null };
     const queue = peer.lines.get(order)!;
     const wasHead = queue[0] === pending;

@@ -74,6 +74,7 @@ export class Queries {
     try {
       assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
+
       // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the questions
       // about idempotency keys and dead letters, which it reads from the store.
       const question = asked as own.HostQuestion;
@@ -98,6 +99,7 @@ export class Queries {
     } catch (error) {
       return this.#fail(query, error);
     }
+
     this.#commits.whenDurable(() => this.#open.delete(query) && query.done(answer));
   }
 
@@ -106,18 +108,21 @@ export class Queries {
     this.#checkOpen(own.HOST_ACTOR);
     const { letters } = loaded;
     const { changes } = loaded.letters;
+
     const readPage = (after: string | null, total: number): void =>
       this.#fetch(query, loaded, letterRange(after, own.LETTERS_PAGE), (records) => {
         let chars = 0;
         const page = records.filter(({ value }, i) => (chars += value.length) <= LETTERS_PAGE_CHARS_MAX || i === 0);
         this.#finish(query, () => ({ kind: 'dead-letters', letters: page.map(parseLetter), total }));
       });
+
     const count = (after: string | null, counted: number, then: (total: number) => void): void =>
       this.#fetch(query, loaded, letterRange(after, COUNT_PAGE), (records) => {
         if (records.length === COUNT_PAGE) return count(records.at(-1)!.key, counted + COUNT_PAGE, then);
         if (letters.changes === changes) letters.total = counted + records.length;
         then(counted + records.length);
       });
+
     query.isReading = true;
     this.#commits.whenDurable(() => {
       if (question.kind === 'dead-letter')

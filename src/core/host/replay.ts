@@ -69,16 +69,19 @@ interface DecodedEntry {
 export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Replayed {
   const { incarnation, records, commits, gaps } = life;
   if (gaps.length > 0 || records === null) return { kind: 'refused', gaps };
+
   const slots = new Map<string, Slot>();
   for (const make of rooms) {
     const room = make();
     slots.set(room.name, { room, random: actorRandom(seed, host, room.name, incarnation) });
   }
+
   const ledger = new Map<number, DecodedEntry[]>();
   for (const one of incarnationEntries(entries, incarnation)) {
     const { commit } = one.header;
     ledger.set(commit, [...(ledger.get(commit) ?? []), one]);
   }
+
   let compared = { inputs: 0, entries: 0 };
   let entry = entries.find((one) => decodeLedgerHeader(one.header)?.incarnation === incarnation)?.index ?? 0;
   for (const commit of commits) {
@@ -86,18 +89,22 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
     entry = written[0]?.header.index ?? entry;
     // A commit without inputs has nothing to replay. The host wrote it itself, or it has the initial records of a forked history.
     if (commit.inputs.length === 0) continue;
+
     const batch = new Batch();
     const found = feedAll(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
     if (found !== null) return diverged({ entry, commit: commit.sequence, ...found });
+
     // Compare only the ledger entries that actors wrote, and not the host's own. They are recognized by their ids, which the
     // journal lists for each input.
     const generatedIds = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
     const actorEntries = written.filter(({ header }) => generatedIds.has(header.id));
     const differing = compareEntries(actorEntries, batch, entry);
     if (differing !== null) return diverged({ commit: commit.sequence, ...differing });
+
     compared = { inputs: compared.inputs + commit.inputs.length, entries: compared.entries + actorEntries.length };
     entry = (written.at(-1)?.header.index ?? entry - 1) + 1;
   }
+
   return { kind: 'same', commits: commits.length, ...compared };
 }
 
@@ -165,6 +172,7 @@ function compareRecords(commit: JournaledCommit, batch: Batch): Difference | nul
     for (const { room, table, key, value } of writes) if (room !== HOST) found.set(`${room}/${table}/${key}`, value ?? 'deleted');
     return found;
   };
+
   const expected = actorRecordValues(commit.writes);
   const actual = actorRecordValues(batch.writes.list);
   for (const at of new Set([...expected.keys(), ...actual.keys()])) {
@@ -186,6 +194,7 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
     const { name, kind, fence, payload, cancelled } = JSON.parse(value) as Record<string, Json>;
     if (cancelled !== true) intents.set(key, canonicalJson({ name, kind, fence, payload }));
   }
+
   const last = new Map(batch.orders.map((order) => [`${order.room}/${order.key}`, order]));
   for (const [at, order] of last) {
     if (order.kind === 'cancel') continue;
@@ -195,6 +204,7 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
     if (original !== replayed) return { what: `activity ${at}`, ...aroundDifference(original, replayed) };
     intents.delete(at);
   }
+
   // Any remaining intent was stored originally but not requested in the replay. That is expected only after a load, when the host
   // itself restarts the activities that were in flight.
   const [at] = commit.inputs.some(({ input }) => input.kind === 'load') ? [] : intents.keys();
@@ -209,13 +219,15 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
  */
 function compareMessages(commit: JournaledCommit, batch: Batch): Difference | null {
   const stored = commit.writes.flatMap(({ room, table, value }): { readonly what: string; readonly text: string }[] => {
-    if (room !== HOST || value === null || (table !== 'outbox' && table !== 'peer-outbox')) return [];
+    const isOutbox = table === 'outbox' || table === 'peer-outbox';
+    if (room !== HOST || value === null || !isOutbox) return [];
     const record = JSON.parse(value) as { readonly envelope?: Envelope; readonly history?: readonly unknown[] };
     if ((record.history?.length ?? 0) > 0) return [];
     const envelope = record.envelope ?? (record as unknown as Envelope);
     const sender = envelope.source.slice(envelope.source.lastIndexOf('/') + 1);
     return [messageText(sender, envelope.type, envelope, canonicalJson(envelope.data))];
   });
+
   const revoked = new Set(batch.sends.flatMap(({ draft }) => draft.revokes ?? []));
   for (const { room, draft, causation, data } of batch.sends) {
     const { durability, risk, type } = draft.contract;
@@ -226,6 +238,7 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
       { ...draft, causation: draft.causation === undefined ? causation : draft.causation },
       data ?? canonicalJson(draft.data),
     );
+
     const same = stored.findIndex(({ what, text }) => (risk === 'gated' ? what === replayed.what : text === replayed.text));
     if (same >= 0) stored.splice(same, 1);
     else if (risk !== 'gated' && !revoked.has(draft.idempotencyKey ?? '')) {
@@ -233,6 +246,7 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
       return { what: replayed.what, ...aroundDifference(original, replayed.text) };
     }
   }
+
   const [unmatched] = stored;
   return unmatched === undefined ? null : { what: unmatched.what, expected: clipped(unmatched.text), actual: 'not sent' };
 }

@@ -29,8 +29,10 @@ export class StoreFailures {
    */
   add(error: StoreError, now: Millis): { readonly waitMs: number; readonly cause: Input | null } {
     const isRepeated = now < this.#wait.until + WAIT_MS_MAX;
-    const waitMs = isRepeated ? Math.min(Math.max(2 * this.#wait.ms, WAIT_MS), WAIT_MS_MAX) : error.code === 'full' ? WAIT_MS : 0;
+    const firstWaitMs = error.code === 'full' ? WAIT_MS : 0;
+    const waitMs = isRepeated ? Math.min(Math.max(2 * this.#wait.ms, WAIT_MS), WAIT_MS_MAX) : firstWaitMs;
     const cause = error.isRefusal ? this.input : null;
+
     this.#wait = { ms: waitMs, until: now + waitMs };
     this.input = null;
     if (error.isRefusal) this.#isolatesUntil = now + ISOLATING_MS;

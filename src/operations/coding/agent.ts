@@ -42,11 +42,13 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   checkOptions<CodingAgentOptions>(`coding agent ${name}`, options, RULES);
   if (options.require === 'confirmed' && options.reproduce === false)
     throw new InvalidOptionError(`coding agent ${name}: require: 'confirmed' needs a reproduction`);
+
   const { concurrency = 4, budget, scopes = [], placement } = options;
   const settings = { ...options, repository: resolve(options.repository) };
   const contract = codingContract(name);
   // A node has this label if it can open the repository, and the agent is placed only on such nodes.
   const label = { [`repository/${name}`]: 'present' };
+
   let opened: Promise<Workplace> | null = null;
   const workplace = (): Promise<Workplace> =>
     (opened ??= import('./workplace.ts')
@@ -63,11 +65,13 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     const { TaskCall } = await import('./task-call.ts');
     const steps = await import('./task.ts');
     const call = new TaskCall(workplace, request, ctx, new ProgressReporter(options.onProgress, request, ctx.message.id));
+
     // An internal request that reports the cost of a run which was abandoned on another node.
     if (request.lostRun !== undefined) return ctx.step('count a lost run', () => steps.countLostRunStep(call), LONG_RETRY);
     if (request.readsDecisions === true) return steps.decisionsVerdict(call);
     ctx.onAbort('count the cost', () => steps.settleStep(call), LONG_RETRY);
     if (request.forget === true) return ctx.step('forget', () => steps.forgetStep(call), LONG_RETRY);
+
     const deliver = async (): ReturnType<typeof steps.deliverStep> => {
       await options.settings?.refresh();
       return steps.deliverStep(call);
@@ -86,6 +90,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
       else if (outcome !== null) return outcome;
     }
   };
+
   // The queue is unbounded: tasks wait for hours, and a full queue would block every input of the fleet.
   const limits = {
     concurrency,
@@ -95,6 +100,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     ...(budget === undefined ? {} : { budget }),
   };
   const baseAgent = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
+
   const tryWorkplace = (): Promise<Workplace | null> => workplace().catch(() => null);
   return {
     // With `metered`, a budget limits only the steps that `reserve` an amount, instead of pausing the whole agent.

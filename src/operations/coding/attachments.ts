@@ -49,6 +49,7 @@ export async function withAttachments<T>(
 ): Promise<T> {
   await rm(link, { force: true });
   if (attachments.length === 0) return use();
+
   const directory = resolve(tmpdir(), temporaryName());
   await mkdir(directory, { mode: 0o700 });
   try {
@@ -81,6 +82,7 @@ async function writeAttachments(
   const images = new Map(attachments.flatMap((each) => ('source' in each ? [[each.source, each] as const] : [])));
   // Texts go first, so that many images cannot crowd out a log.
   const ordered = [...texts, ...images.values()];
+
   for (const [i, attachment] of ordered.entries()) {
     signal.throwIfAborted();
     if (store.notes.length >= NOTES_MAX) {
@@ -90,6 +92,7 @@ async function writeAttachments(
     if ('text' in attachment) await store.addText(attachment.name, attachment.text);
     else await store.addImage(attachment.name, attachment.source, download);
   }
+
   await store.finish();
 }
 
@@ -122,13 +125,16 @@ class Store {
     const leaveOut = (reason: string): void => void this.notes.push(`The image ${quote(source)} is not attached: ${reason}.`);
     const isFull = this.#limitProblem(1);
     if (isFull !== null) return leaveOut(isFull);
+
     const bytes = await tryDownload(source, download);
     if (bytes === null) return leaveOut("only files that were uploaded to the task's own tracker or forge are downloaded");
     if (typeof bytes === 'string') return leaveOut(bytes);
+
     const format = imageFormat(bytes);
     if (format === undefined) return leaveOut('it is not a PNG, JPEG, GIF or WebP image');
     const problem = this.#limitProblem(bytes.length);
     if (problem !== null) return leaveOut(problem);
+
     const file = `${safeStem(name.replace(/\.\w{1,5}$/, ''))}-${shortHash(source, 16)}.${format}`;
     await this.#attach(file, bytes);
     this.notes.push(`${file} is the image ${quote(source)}.`);

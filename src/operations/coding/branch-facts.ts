@@ -51,10 +51,12 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
     const shared = await remote.mergeBase(head, commit);
     if (shared !== null && !(await remote.contains(baseHead, shared))) carriedFrom.add(branch);
   }
+
   const stillApproved: string[] = [];
   for (const commit of new Set(question.approved))
     if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint))))
       stillApproved.push(commit);
+
   const isBehind = forkPoint !== baseHead;
   const mergesCleanly = !isBehind || (await remote.mergedTree(head, baseHead)) !== null;
   const hasMerges = await remote.hasMerges(head, baseHead);

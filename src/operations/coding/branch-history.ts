@@ -48,10 +48,13 @@ export async function findDiscard(
   const { runId, verdict } = state;
   const rewrite = await findRewrite(remote, state, view, at);
   if (rewrite !== null) return rewrite;
+
   if (rejectedBy !== undefined && (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed'))
     return { reason: `${rejectedBy} rejected the change`, note: REJECTED, isRedone: false, isRewrite: false };
-  if (pushed !== null && runId === null && verdict?.commit === null && pushed !== lastSeen(state, branch))
+  const hasNoWork = runId === null && verdict?.commit === null;
+  if (pushed !== null && hasNoWork && pushed !== lastSeen(state, branch))
     return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
+
   if (view === null) return null;
   const mayPush = view.run.landed > 0 && view.run.tip !== pushed && !remote.isLocal;
   return (
@@ -73,15 +76,19 @@ async function findRewrite(
   const isRecorded = pushing !== undefined && (await remote.tracked(branch)) === pushing;
   const latest = pushing !== undefined && (isRecorded || pushed !== seen) ? pushing : seen;
   if (latest === null || (pushed !== null && (await remote.contains(pushed, latest)))) return null;
-  if (latest === pushing && !isRecorded && pushed !== null && (seen === null || (await remote.contains(pushed, seen)))) {
+
+  const isPushUnconfirmed = latest === pushing && !isRecorded;
+  if (isPushUnconfirmed && pushed !== null && (seen === null || (await remote.contains(pushed, seen)))) {
     // Either the push never arrived, or a person has replaced it since.
     const reason = `a push to ${branch} was interrupted, and the branch has changed since`;
     return { reason, note: '', isRedone: false, isRewrite: true, isUndecided: true };
   }
+
   if (pushed === null) {
     const reason = `the branch ${branch} was deleted`;
     return { reason, note: 'The earlier work on this task was deleted on purpose.', isRedone: false, isRewrite: true };
   }
+
   const paths = await remote.deletedPaths(latest, pushed);
   const more = paths.length > PATHS_NAMED ? ` and ${paths.length - PATHS_NAMED} more` : '';
   const names = paths.slice(0, PATHS_NAMED).map((path) => JSON.stringify(path));
@@ -149,6 +156,7 @@ export function afterDiscard(
     : `${REWRITTEN}\n\n${before?.description ?? ''}`;
   const summary = isRewrite ? { description, completion: 'rewritten by a person', confirmed: false } : before;
   const isUnchecked = !isOwn || (own.isUnchecked ?? state.hasPushes === true);
+
   const next: TaskState = {
     ...fresh,
     ...(commit === null ? { hasPushes: undefined } : { pushed: { branch, commit, isUnchecked } }),
@@ -158,6 +166,7 @@ export function afterDiscard(
     notes: [...new Set([...(state.notes ?? []), note])].filter((text) => text !== ''),
   };
   if (isRedone) return next;
+
   const verdict: CodingVerdict = {
     ...emptyVerdict(totalCost(next)),
     ...(commit === null ? {} : { ...summary, isUnchecked }),

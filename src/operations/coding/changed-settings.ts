@@ -15,12 +15,14 @@ export async function retireOutdatedRun(call: TaskCall, currentRun: CurrentRun |
   const { verdict, pushed, settings } = state;
   const versions = workplace.settings?.versions;
   if (versions === undefined || verdict === null || verdict.state === 'held') return false;
+
   const isNewReply =
     request.reply !== undefined && [...state.earlier, ...state.recent].every(({ id }) => id !== call.ctx.message.id);
   const isDue = isNewReply
     ? settings !== undefined && settings.all !== versions.all
     : request.update === true && verdict.state !== 'not-done' && hasOutdatedChecks(call);
   if (!isDue || (currentRun !== null && !(await isDelivered(call, currentRun)))) return false;
+
   const unchecked = hasOutdatedChecks(call) ? { isUnchecked: true } : {};
   const work = currentRun === null ? state.work : await collectWork(workplace.places, state, currentRun.view);
   await call.save(

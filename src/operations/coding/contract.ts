@@ -149,6 +149,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const MaybeText = Type.Union([Text, Type.Null()]);
   // It sets no limits, because an attachment that is too large must not fail its task.
   const File = Type.Union([Type.Object({ name: Text, text: Text }, closed), Type.Object({ name: Text, source: Text }, closed)]);
+
   const request = Type.Object(
     {
       task: Name,
@@ -184,6 +185,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     },
     closed,
   );
+
   const result = Type.Object({
     state: Type.Enum(['landed', 'needs-input', 'held', 'not-done', 'forgotten']),
     run: Text,
@@ -214,5 +216,6 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     costUsd: Type.Number(),
     version: Text,
   });
+
   return defineContract(`coding.intent.${agent}.v1`, request, { orderingKey: 'task', result });
 }

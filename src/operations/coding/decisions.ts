@@ -40,6 +40,7 @@ export async function findInherited(call: Call, state: TaskState, base: string):
   const distinct = new Map([...(call.request.neededDecisions ?? []), ...local].map((one) => [one.result.commit, one]));
   const needed = [...distinct.values()].toSorted((a, b) => a.since - b.since);
   const present = await findInBase({ exec: direct, signal: call.signal }, call.runs.repository, base, [...needed, ...landed]);
+
   const why = 'its commit is no longer in the branch';
   const lost = landed
     .filter((one) => !present.includes(one))
@@ -50,6 +51,7 @@ export async function findInherited(call: Call, state: TaskState, base: string):
       why,
       decisionRecord: result.decisionRecord!,
     }));
+
   const attempts = [...lost, ...(earlier?.attempts ?? [])];
   if (present.length + attempts.length === 0) return undefined;
   return {

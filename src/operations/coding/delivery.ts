@@ -44,13 +44,16 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     if (call.request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
     return { currentRun, pushed };
   }
+
   const rebased = await findUnstoredRebase(remote, call.state, branch, pushed);
   if (rebased !== null) {
     await call.save(afterRebase(call.state, branch, rebased));
     return followRemote(call);
   }
+
   if (call.state.bases === undefined && pushed !== null)
     await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
+
   const found = await findDiscard(
     remote,
     call.state,
@@ -64,10 +67,12 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
   const seen = lastSeen(call.state, branch);
   if (found === null && pushed === seen)
     return { currentRun, pushed: currentRun === null && pushed !== null ? await rebaseWithoutRun(call, branch, pushed) : pushed };
+
   // People may have brought the branch up to date themselves.
   const base = pushed === null ? null : await call.base();
   const forkPoint = base === null ? null : await remote.mergeBase(pushed!, base.commit);
   let state = forkPoint === null ? call.state : await withBase(remote, call.state, { ...base!, commit: forkPoint });
+
   let until: number | null = null;
   if (pushed !== null && base !== null && pushed !== seen) {
     const { bases = [] } = state;
@@ -76,12 +81,14 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     until = await findWorkToRecover(call, currentRun, pushed, [base, ...bases, ...inherited]);
     if (until !== null && found?.isRewrite === true && !isRebasedLater(call, until)) until = null;
   }
+
   const discard = until === null ? found : RECOVERY;
   if (until !== null) state = { ...state, summary: RECOVERED };
   if (discard === null) {
     await call.save({ ...state, seen: { branch, commit: pushed } });
     return { currentRun, pushed };
   }
+
   const after = afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed });
   const { id: message } = call.ctx.message;
   const recovered = until === null ? {} : { recovered: { message, until } };
@@ -151,6 +158,7 @@ export async function pushAndStoreVerdict(
     ...(awaitsItsMerge(call, view) && { state: 'landed' as const, message: '' }),
   };
   const work = await collectWork(call.workplace.places, call.state, view);
+
   let commit = landed > 0 || isContinued === true ? tip : null;
   if (branch !== undefined && commit !== null && pushed !== null && !(await call.workplace.remote.contains(tip, pushed))) {
     // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
@@ -165,6 +173,7 @@ export async function pushAndStoreVerdict(
       await call.save({ ...call.state, summary: summaryOf(outcome), work, verdict: null });
     commit = await pushWork(call, { view, branch, pushed, mayRebase });
   }
+
   const isRebased = call.state.runId === null;
   const cost = totalCost(call.state);
   const before = call.state.verdict;
@@ -181,9 +190,11 @@ export async function pushAndStoreVerdict(
     ...(isRebased && { run: '', version: '' }),
   });
   if (isUnchanged) return verdict;
+
   // A new verdict is noted in the fleet's ledger, with the Merkle root of the run's ledger.
   const { root, sound } = orFail(await call.runs.verify(run));
   const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
+
   const kept = {
     awaitsBudget: false,
     merging: undefined,

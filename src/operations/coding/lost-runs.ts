@@ -28,6 +28,7 @@ export async function removeLostRuns(workplace: Workplace, contract: Contract, n
       problems.push(`run ${run} of ${workplace.runs.repository} is kept for now: ${errorMessage(error)}`);
     }
   }
+
   if (problems.length > 0) throw new Error(problems[0]! + (problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''));
 }
 

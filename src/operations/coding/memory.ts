@@ -7,6 +7,7 @@ import type { AgentMemory } from '../../features/run/index.ts';
 export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSignal): AgentMemory | null {
   const found = fleetMemories.get(ctx);
   if (found === undefined) return null;
+
   const { store, fleet } = found;
   const { correlation, id, time, user } = ctx.message;
   const buildCaller = (path: string, idempotencyKey: string): Caller => ({
@@ -16,6 +17,7 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
     idempotencyKey,
     signal,
   });
+
   return {
     async recall(request, reader, accepts) {
       const ids = await store.search(request, { ...buildCaller(reader, id), accepts });

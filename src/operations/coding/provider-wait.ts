@@ -50,10 +50,12 @@ export class ProviderWait {
     this.#awaited = first?.agent.name;
     call.progress.report(first === null ? { is: 'working' } : describePause(first));
     if (current === null || first === null) return null;
+
     const { agent, pause } = first;
     const { run, view } = current;
     const now = Date.now();
     if (now < retryTime(pause, run)) return retryTime(pause, run);
+
     this.#pauses!.write(agent, { ...pause, probe: { run, until: now + backoffMs(pause.pauses, FIRST_PAUSE_MS, PROBE_MS_MAX) } });
     // Each probe is an entry in the task's record. Before that is full, the task starts again, as after the loss of its machine.
     if (view.tasks.some(({ state, attempts }) => state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS))
@@ -66,10 +68,12 @@ export class ProviderWait {
     const paused = this.#pausedAgents(view);
     this.#awaited = limit?.agent ?? this.#awaited;
     const awaited = paused.find(({ agent }) => agent.name === this.#awaited);
+
     const isReset = limit !== null && (this.#pauses === null || hasKnownReset(view, limit.agent));
     let progress: Progress = { is: 'working' };
     if (isReset) progress = { is: 'usage-limit', ...limit };
     else if (awaited !== undefined) progress = describePause(awaited);
+
     for (const { agent, pause } of paused) {
       if (pause.isReported === true) continue;
       this.#pauses!.write(agent, { ...pause, isReported: true });
@@ -79,6 +83,7 @@ export class ProviderWait {
         `agent ${agent.name} is paused, because its provider ${cause}: ${detail.replaceAll('\n', ' ')}`,
       );
     }
+
     this.#call.progress.report(progress);
     return progress;
   }

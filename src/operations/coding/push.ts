@@ -26,13 +26,16 @@ export async function pushWork(call: TaskCall, { view, branch, pushed, mayRebase
   const { remote, places } = call.workplace;
   const { tip, spec } = view.run;
   const commit = pushed !== null && (await addsNothing(remote, call.state, tip, pushed)) ? pushed : tip;
+
   // A halt that covers the run also forbids the push.
   const mayPush = pushed !== commit || mayRebase;
   const problem = mayPush ? await new Halts(places).refusal([`run/${spec.run}`, ...(spec.scopes ?? [])]) : null;
   if (problem !== null) throw new Error(formatProblem(problem));
+
   updateCaller(places, spec.run, { branch });
   const rebased = mayRebase && pushed !== null ? await pushRebased(call, commit, branch, pushed) : null;
   if (rebased !== null) return rebased;
+
   if (pushed !== commit) await pushCommit(call, commit, branch, pushed);
   await call.save({
     ...call.state,
@@ -48,6 +51,7 @@ export async function pushRebased(call: TaskCall, tip: string, branch: string, p
   const commit = await rebaseOwnCommits(remote, call.state, tip, (await call.base()).commit);
   // `findUnstoredRebase` could not recognize a rebase that replaces nothing.
   if (commit === null || (await remote.contains(commit, pushed))) return null;
+
   await call.save(call.state, [{ note: `rebasing ${branch}: ${commit} has the same files as ${tip}` }]);
   try {
     await pushCommit(call, commit, branch, pushed);
@@ -56,6 +60,7 @@ export async function pushRebased(call: TaskCall, tip: string, branch: string, p
     await call.save(call.state, [{ note: `${branch} is not rebased: ${error.message}` }]);
     return null;
   }
+
   await call.save(afterRebase(call.state, branch, commit));
   return commit;
 }

@@ -18,6 +18,7 @@ export async function rebaseOwnCommits(remote: Remote, state: TaskState, tip: st
     const shared = await remote.mergeBase(tip, commit);
     if (shared !== null && !(await remote.contains(onto, shared))) return null;
   }
+
   const commits = await remote.log(tip, [onto]);
   const changes = commits.filter(({ parents }) => parents.length === 1);
   if (changes.length === 0 || changes.length === commits.length || commits.some(({ task }) => task === '')) return null;

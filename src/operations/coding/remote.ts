@@ -221,6 +221,7 @@ export class Remote {
     const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
     const commit = values.at(-1);
     if (commit === undefined) return null;
+
     // Check all objects, because an interrupted fetch can leave a commit without its trees.
     const isComplete = async (): Promise<boolean> =>
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
@@ -228,6 +229,7 @@ export class Remote {
       await this.#runRemoteCommand([...FETCH, remote, ref], signal);
       if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
     }
+
     // For a symbolic ref such as HEAD, the first value names the branch that it points to.
     return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
   }

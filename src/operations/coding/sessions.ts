@@ -44,6 +44,7 @@ export async function nextSession(
 ): Promise<RunSession | null> {
   // The work that was found on the branch may already answer this call, which the caller decides.
   if (currentRun === null) return call.state.recovered?.message === call.ctx.message.id ? null : restart(call, pushed);
+
   const { reply } = call.request;
   const { awaitsBudget, merges } = call.state;
   const { id } = call.ctx.message;
@@ -51,6 +52,7 @@ export async function nextSession(
   const { run, view } = currentRun;
   // A crash may have come between the start of the run and the copying of its tests.
   if (call.state.verdict === null) await restoreReproductionFiles(call.workplace.places, call.state, run);
+
   const send: RunSession = {
     start: async (limits) => {
       await call.save({ ...call.state, merging: undefined });
@@ -61,10 +63,12 @@ export async function nextSession(
   };
   const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
   const resume: RunSession = { start: async (limits) => orRetry(await call.runs.resume(run, { ...unchanged, ...limits })) };
+
   const isStopped =
     isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view)) || usageLimitWait(view, Date.now()) !== null;
   const awaitsMerge = awaitsItsMerge(call, view);
   if (isStopped && !awaitsMerge) return mustSend ? send : resume;
+
   const { remote } = call.workplace;
   const { tip, landed } = view.run;
   const isDone = awaitsMerge || (call.request.isSupervised === true && (landed > 0 || call.state.isContinued === true));
@@ -73,6 +77,7 @@ export async function nextSession(
       isMerge: true,
       start: (limits) => requestMerge(call, run, pushed, { ...limits, id: PUSHED_MERGE + pushed, isDone }),
     };
+
   if (wantsUpdate(call) && !merges.includes(UPDATE_MERGE + id)) {
     const base = await call.base();
     // People's commits are checked against the base even if it has not moved.
@@ -83,6 +88,7 @@ export async function nextSession(
     };
     if (isForced || !(await remote.contains(tip, base.commit))) return { isMerge: true, start };
   }
+
   return mustSend ? send : null;
 }
 
@@ -118,6 +124,7 @@ async function restart(call: TaskCall, pushed: string | null): Promise<RunSessio
   // The held change is gone with its run, so an approval needs a new run too.
   const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
   const needsRun = hasUnsentReply(call) || isWorkMissing || isApproved;
+
   if (verdict !== null && !needsRun) {
     const isOutdated = async (): Promise<boolean> =>
       (verdict.isUnchecked ?? verdict.hasPushes) === true || !(await remote.contains(commit!, (await call.base()).commit));
@@ -126,6 +133,7 @@ async function restart(call: TaskCall, pushed: string | null): Promise<RunSessio
     const mayMerge = verdict.state === 'landed' || (verdict.state === 'needs-input' && isSupervised === true && commit !== null);
     if (isCurrent || !mayMerge) return null;
   }
+
   if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
   // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`). Without a
   // verdict, the lost run may itself have been such a merge run, whose `mergesInto` still holds if no conversation took place
@@ -156,6 +164,7 @@ async function startRun(
   const { task, attributes = {}, text: instructions = '' } = call.callRecord().terms;
   const { conversation, runId, mergesInto } = fresh;
   const { remote, places } = call.workplace;
+
   const base = await call.base();
   const from = mergesInto ?? (pushed === null || (await remote.contains(base.commit, pushed)) ? null : pushed);
   const isForeign = from !== null && from !== fresh.pushed?.commit;
@@ -169,11 +178,13 @@ async function startRun(
     work: from === null ? undefined : workToContinue(fresh),
     startsUnchecked: isForeign || (from !== null && (fresh.pushed!.isUnchecked ?? fresh.hasPushes === true)),
   };
+
   const text = taskText(instructions, state);
   // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
   const allowed = state.startsUnchecked === true ? { allow: [...(attributes.allow ?? []), 'unusable-check'] } : {};
   const inherited = await findInherited(call, state, from ?? base.commit);
   const id = runTaskId(task) === null ? {} : { id: task };
+
   const hasCommittedWork = from !== null && fresh.pushed !== undefined;
   const isFollowUp = hasCommittedWork && mergesInto === undefined && state.earlier.length > 0;
   const isLaterRound = isFollowUp || mergesInto !== undefined || state.work !== undefined;
@@ -181,11 +192,13 @@ async function startRun(
   const continues = forkPoint === null ? undefined : { ...state.work?.earlier, commit: from!, base: forkPoint };
   const lastReply = state.earlier.findLast((remark) => remark.id !== undefined);
   const hasReply = lastReply !== undefined && isPerson(lastReply.by);
+
   const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp, hasReply, continues }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(
     await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, costDayFrom: 'skein.yaml', rerun: true }),
   );
+
   await call.save(state, notes);
   call.signal.throwIfAborted();
   const kept = call.workplace.supervisor === undefined ? {} : { keepsDecisions: true as const };
@@ -194,6 +207,7 @@ async function startRun(
       caller: { agent: call.workplace.name, task, conversation, id: runId!, ...call.cluster, ...kept },
     }),
   );
+
   // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
   if (mergesInto !== undefined) live.drain();
   await restoreReproductionFiles(places, state, live.run).catch(async (error: unknown) => {
@@ -217,6 +231,7 @@ async function requestMerge(
     merging: isSettled ? (verdict.commit ?? undefined) : merging,
     ...(options.id.startsWith(PUSHED_MERGE) && { hasPushes: true }),
   });
+
   const { resumed } = await call.unwrapOrRetry(run, await call.runs.merge(run, commit, { ...options, by: call.workplace.name }));
   // If the process crashes before this is stored, the merge is requested again, and the run recognizes the duplicate by its id.
   const state = { ...call.state, merges: [...call.state.merges, options.id].slice(-MERGES_KEPT) };

@@ -27,6 +27,7 @@ export async function readChange(repository: string, { run, tasks }: RunView): P
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
   const attempt = attempts.findLast(({ change }) => change !== null);
   if (attempt === undefined) return undefined;
+
   const rounds = tasks.slice(0, tasks.findIndex((task) => task.attempts.includes(attempt)) + 1);
   const change = await readTaskChange(repository, run.spec.run, changeParts(rounds, attempt));
   const summary = { commit: attempt.change!, attempt: attempt.fence, reasons: held?.needsReview ?? [] };
@@ -35,6 +36,7 @@ export async function readChange(repository: string, { run, tasks }: RunView): P
   const { files } = change.value;
   let charsLeft = CHARS_MAX - JSON.stringify(files.map(({ diff: _diff, ...file }) => file)).length;
   if (charsLeft < 0) return { ...summary, filesTotal: files.length, files: null };
+
   // Keep the smallest patches first, so that a lock file does not displace the code.
   const length = (diff: FilePatch): number => ('patch' in diff ? diff.patch.length : 0);
   const diffs = files.map(({ diff }) => diff).toSorted((a, b) => length(a) - length(b));

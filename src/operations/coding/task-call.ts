@@ -67,6 +67,7 @@ export class TaskCall {
     const { signal, runtime } = this.ctx;
     if (!this.meter.isReal)
       throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
+
     const workplace = await this.#openWorkplace();
     return workplace.runExclusive(this.request.task, runtime, (closed) => {
       this.signal = AbortSignal.any([signal, closed]);
@@ -74,6 +75,7 @@ export class TaskCall {
       this.signal.throwIfAborted();
       const memory = fleetMemory(this.ctx, this.signal);
       this.runs = memory === null ? workplace.runs : usingMemory(workplace.runs, memory);
+
       return body().catch((error: unknown) => {
         // These errors come from an invalid `request` option, so a retry would not help.
         const isFinal = error instanceof InvalidOptionError || (error instanceof TypeError && error.cause === undefined);
@@ -108,8 +110,10 @@ export class TaskCall {
     if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.workplace.places, run)?.calls === undefined)) return null;
     const { view, state } = orFail(read);
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
+
     if (id === this.state.runId) await this.recordProgress(view, costSoFar(view));
     else await this.save(withCost(this.state, id, costSoFar(view), view));
+
     // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that fail stay pending for the next
     // call.
     const memory = fleetMemory(this.ctx, this.signal);
@@ -181,10 +185,12 @@ export class TaskCall {
       recentDecided: collectDecided(view),
       noted: [...noted, ...fresh.map(([key]) => key)],
     };
+
     await this.save(
       state,
       fresh.map(([, note]) => ({ note })),
     );
+
     const counted = Math.max(state.running, state.counted[runId!]?.cost ?? 0);
     if (this.cluster !== null) updateCaller(this.workplace.places, view.run.spec.run, { ...this.cluster, counted });
   }

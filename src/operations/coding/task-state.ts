@@ -140,6 +140,7 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
   const tokens = Object.values(view?.run.used ?? {}).reduce((sum, one) => sum + one.tokens, 0);
   const unknownAttempts = Math.max(before.unknownAttempts ?? 0, view?.run.unknownCosts ?? 0);
   if (cost <= before.cost && tokens <= before.tokens && unknownAttempts === (before.unknownAttempts ?? 0)) return state;
+
   const counted = {
     ...(view === undefined ? before : describeAgents(view)),
     cost: Math.max(before.cost, cost),

@@ -47,11 +47,13 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
     const chars = call.request.reply?.text.length ?? 0;
     if (chars > work.REPLY_CHARS_MAX)
       throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
+
     // `workStep` returns the time to sleep until.
     if ((await new ProviderWait(call).admit()) !== null) return { isFree: true };
     let { currentRun, pushed } = await followRemote(call);
     if (await retireOutdatedRun(call, currentRun)) ({ currentRun, pushed } = await followRemote(call));
     if (currentRun !== null && (await approveHeld(call, currentRun))) ({ currentRun, pushed } = await followRemote(call));
+
     const session = await nextSession(call, currentRun, pushed);
     if (session === null) {
       if (currentRun === null) return withBranch(call, call.state.verdict!);
@@ -59,6 +61,7 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
       if (verdict.isOverBudget !== true) return verdict;
       return { ...verdict, message: [verdict.message, ...notionalPriceNotes(currentRun.view.run.spec)].join('; ') };
     }
+
     if (session.isMerge === true) return { isFree: true };
     const { costMax, agents } = await call.runRequest();
     const requested = agents.map(({ name, spec }) => ({ name, kind: 'preset' as const, argv: spec.split(' ') }));
@@ -78,19 +81,23 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     const provider = new ProviderWait(call);
     const pausedUntil = await provider.admit();
     if (pausedUntil !== null) return pausedUntil;
+
     const reserved = await call.meter.reservation();
     const costBefore = totalCost(call.state);
     const { currentRun, pushed } = await followRemote(call);
     const session = await nextSession(call, currentRun, pushed);
     if (session === null || (isFree && session.isMerge !== true)) return null;
+
     // A restart, a halt or a budget may have delayed this step for long.
     const obstacle = isFree ? null : ((await call.workplace.supervisor?.findObstacle(call.request)) ?? null);
     if (obstacle !== null)
       return { ...emptyVerdict(totalCost(call.state)), state: 'not-done', message: obstacle, isWithdrawn: true };
+
     const { costMax, costDayMax = null } = await call.runRequest();
     const grantedMax = reserved === null ? costMax : Math.min(costMax, costBefore + Math.round(reserved.usd * 1e6));
     const limits = sessionLimits(call, currentRun, { costMax, grantedMax, isFree });
     call.signal.throwIfAborted();
+
     // A free session stops as soon as it needs an agent. Say so beforehand, so that the next step continues it after a crash too.
     if (isFree) await markToResume(call);
     const attachments = isFree ? [] : (call.request.attachments ?? []);
@@ -101,9 +108,11 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
       return live === null ? null : followSession(call, live, isFree, provider);
     });
     if (ended === null) return null;
+
     const { view, drainedFor } = ended;
     // `mergesInto` means that the new run exists only for a merge, and `startRun` has stopped it on purpose.
     if (currentRun === null && call.state.mergesInto !== undefined) return null;
+
     // A short pause may be over by the time that the session has ended.
     const limit = usageLimitWait(view, Date.now()) ?? drainedFor;
     if (limit !== null) {
@@ -111,6 +120,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
       provider.report(view, limit);
       return limit.until;
     }
+
     if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${view.run.detail}`);
     return isFree ? null : pauseForBudget(call, view, reserved, costBefore);
   });
@@ -167,10 +177,12 @@ export function forgetStep(call: TaskCall): Promise<CodingVerdict> {
     const { remote } = call.workplace;
     const { branch, deleteBranch } = call.request;
     const { pushed, conversation, runId, running } = call.state;
-    if (deleteBranch === true && pushed !== undefined && pushed.branch === branch && (await call.remoteTip()) === pushed.commit)
-      await remote.delete(branch, pushed.commit, call.signal);
+
+    const wantsDeletion = deleteBranch === true && pushed !== undefined && pushed.branch === branch;
+    if (wantsDeletion && (await call.remoteTip()) === pushed.commit) await remote.delete(branch, pushed.commit, call.signal);
     for (const { run, id } of call.workplace.runsForConversation(conversation)) await call.drop(run, id);
     if (pushed !== undefined) await remote.untrack(pushed.branch);
+
     const last = runId === null ? call.state : withCost(call.state, runId, running);
     // The runs leave their records in this clone, which the other nodes cannot read.
     const keptDecisions = call.cluster === null || call.workplace.supervisor === undefined ? [] : storedDecisions(call.state);
@@ -203,11 +215,13 @@ async function approveHeld(call: TaskCall, { run, view }: CurrentRun): Promise<b
   const task = view.tasks.find(({ state }) => state === 'held');
   if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
     return false;
+
   const { approval } = call.state;
   const { id: message } = call.ctx.message;
   // `step` counts the activities of the run's task. If it has advanced since this same message approved the change, the change
   // is held again for new reasons, which the approval does not cover.
   if (approval?.message === message && approval.step !== task.step) return false;
+
   await call.save({ ...call.state, approval: { message, step: task.step }, verdict: null, change: undefined });
   noteCall(call.workplace.places, run, message);
   const kill = (): unknown => callHost(call.workplace.places.hostFile(run), { verb: 'kill' }, KILL_MS);
@@ -237,6 +251,7 @@ async function followSession(
     ]);
     noteCall(call.workplace.places, live.run, call.ctx.message.id);
   });
+
   const target = process.env['SKEIN_NOTIFY'] ?? '';
   const notifier = target === '' ? null : new Notifier(call.runs.repository, live.run, target);
   let drainedFor: ReturnType<typeof usageLimitWait> = null;
@@ -252,12 +267,15 @@ async function followSession(
     notifier?.update(view);
     record(() => call.recordProgress(view, view.run.spent));
   });
+
   await ended.catch(() => {}).finally(unsubscribe);
   await recording;
   const view = await ended;
   await call.recordProgress(view, view.run.spent);
+
   notifier?.update(view);
   const failures = (await notifier?.close()) ?? [];
+
   // Record only the ids of memories and not their text, because a ledger cannot be erased.
   const { remembered = [], notes = [] } = view.memory ?? {};
   const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];

@@ -43,6 +43,7 @@ export function buildVerdict(
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
+
   // A merge that nobody had to edit does not show that the work is complete.
   const landed = tasks.filter((one) => one.state === 'landed');
   const last = landed.findLast((each) => each.merge === undefined || each.evidence !== undefined) ?? landed.at(-1);
@@ -50,9 +51,11 @@ export function buildVerdict(
   // The summary differs from the last round once a person has rewritten the branch.
   const before = earlier.at(-1)?.completion === stored.summary?.completion ? earlier.at(-1)?.evidence : undefined;
   const evidence = state === 'held' ? task.evidence : (last?.evidence ?? before);
+
   const spent = Math.max(run.spent, totalCost(stored));
   const unknown = Object.values(stored.counted).reduce((sum, { unknownAttempts = 0 }) => sum + unknownAttempts, 0);
   const unknownCosts = Math.max(run.unknownCosts, unknown);
+
   const common = {
     run: run.spec.run,
     heldChange: state === 'held' ? attempts.at(-1)!.change : null,
@@ -66,6 +69,7 @@ export function buildVerdict(
       run: { ...run, spent, unknownCosts, spec: { ...run.spec, limits: { ...run.spec.limits, shownCostMax: costMax } } },
     }).body,
   };
+
   // An attempt's `said` is its agent's final message.
   const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
   if (state === 'landed') return { ...common, state, message: lastMessage };
@@ -73,6 +77,7 @@ export function buildVerdict(
     return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? lastMessage };
   if (state === 'held')
     return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
+
   const limit =
     run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(costLimit(run.spec.limits) ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
@@ -99,7 +104,8 @@ export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
     for (const attempt of task.attempts) {
       const { fence, agent, automatic, editedBy, outcome } = attempt;
       if (outcome === 'running' && (attempt.lane ?? task).state !== 'working') continue;
-      const who = automatic === true ? 'git' : editedBy === undefined ? agent : 'a person';
+      const editor = editedBy === undefined ? agent : 'a person';
+      const who = automatic === true ? 'git' : editor;
       const what = outcome === 'running' ? 'started' : formatOutcome(task, attempt);
       notes.set(`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${who}: ${what}`);
     }

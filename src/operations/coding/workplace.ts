@@ -76,10 +76,12 @@ export class Workplace {
       on: () => false,
       all: (flag) => (flag === 'agent' ? [agent].flat() : []),
     };
+
     const file = orFail(await skeinFile(repository));
     const configured = orFail(
       buildRunRequest(repository, flags, process.env, file, orFail(resolveSettings(flags, process.env, file))),
     );
+
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
     const request = { ...directory, ...configured, commitAsUser: true, ...overrides };
     return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
@@ -155,6 +157,7 @@ export class Workplace {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
+
     const entries = runs.map((run) => {
       const version = this.runVersion(run);
       const known = this.#callers.get(run);
@@ -163,6 +166,7 @@ export class Workplace {
         version !== '' && known?.version === version ? known : { version, caller: readCaller(this.places, run) },
       ] as const;
     });
+
     this.#callers = new Map(entries);
     return entries.flatMap(([run, { version, caller }]) => (caller?.agent === this.name ? { ...caller, run, version } : []));
   }

@@ -148,6 +148,7 @@ export class FlowActivities {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersByType(agents.map(({ plan }) => plan));
     const hasEncrypted = agents.some(({ plan }) => [...plan.takes, ...plan.says].some((one) => (one.encrypted?.length ?? 0) > 0));
+
     const services = (plan: FlowAgent): SharedServices => ({
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
@@ -178,6 +179,7 @@ export class FlowActivities {
         findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
     });
+
     this.#port = port;
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
     this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0), hooks.mayOffload);
@@ -198,6 +200,7 @@ export class FlowActivities {
       this.#runsAtLoad.clear();
       this.#suspendedInMemory.clear();
     }
+
     this.#letters.onCommitted(writes, loaded);
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ACTOR) continue;
@@ -248,16 +251,20 @@ export class FlowActivities {
       if (payload.run === undefined || this.#runsAtLoad.get(key) === payload.run) return { interrupted: true };
       if (this.#isHeld?.() === false) return { interrupted: true };
       this.#runsAtLoad.delete(key);
+
       const release = this.#releases.get(plan.name);
       // Do not start a canary version that has been rolled back since the run was scheduled, unless the agent is at-most-once.
-      if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
+      const isRolledBack = release?.state === 'rolled-back' && release.edition === payload.edition;
+      if (isRolledBack && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
       const rejections = this.#storeRejections.get(key);
       if (rejections !== undefined && rejections.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(rejections.at(-1)!);
+
       const kept = this.#suspendedInMemory.get(key);
       let listener = kept?.listener;
       if (listener !== undefined) this.#listeners.set(key, listener);
       this.#suspendedInMemory.delete(key);
+
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
       const loads = this.#loadCount;
@@ -265,6 +272,7 @@ export class FlowActivities {
       const earlier = this.#newest.get(key);
       if (earlier !== undefined) earlier.isNewest = false;
       this.#newest.set(key, thisRun);
+
       const link: StepLink = {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
@@ -281,6 +289,7 @@ export class FlowActivities {
           return payload.hasSteps === true || this.#writers.find(key) !== undefined ? this.#readLog(key, listener) : null;
         },
       };
+
       const flow: FlowServices = {
         plan,
         blobs: this.#blobsFor(payload.message.user, io.signal),
@@ -300,6 +309,7 @@ export class FlowActivities {
           this.#port.ask(FLOW_ACTOR, { ask: 'call-reservation', key, id }) as Promise<ReservationState>,
         ...services,
       };
+
       const start = (): Promise<RunOutcome> =>
         trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);
       try {
@@ -349,8 +359,10 @@ export class FlowActivities {
   #send(report: Report, chars: number, onSend?: () => void): Promise<void> {
     // Shortly after a rejected commit, a batch contains the requests of only one item, so that the next rejection identifies the
     // item.
-    if (this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil)
-      this.#flush();
+    const needsOwnBatch =
+      this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil;
+    if (needsOwnBatch) this.#flush();
+
     if (this.#batch === null) {
       this.#batch = { requests: [], sent: Promise.withResolvers(), chars: 0 };
       queueMicrotask(this.#flush);
@@ -359,6 +371,7 @@ export class FlowActivities {
     batch.chars += chars;
     batch.requests.push(report);
     onSend?.();
+
     if (batch.requests.length >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) this.#flush();
     return batch.sent.promise;
   }

@@ -69,16 +69,19 @@ export class BranchGuard {
   /** Whether an operation may be performed now. If not, it begins later, or the run has failed. */
   mayBegin(started: StartedOperation): boolean {
     if (!hasEffect(started)) return true;
+
     // An operation of the same name may still start, and this one could have taken its idempotency key.
     if (started.isUncertain && started.wasStarted) {
       this.#beginAfterNamesakes(started);
       return false;
     }
+
     if (started.at >= ITEMS || this.#inputs?.isIncomplete !== true) return true;
     if (this.#timers.isStillWaiting('forEarlierResult')) {
       this.#heldBack.push(started);
       return false;
     }
+
     this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
     return !this.#run.isOver;
   }
@@ -109,9 +112,11 @@ export class BranchGuard {
 
   /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
   #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
-    if (started.kind === 'sleep' || (started.branch !== undefined && started.branch !== '*' && !isNumbered(started))) return true;
+    const hasOwnBranch = started.branch !== undefined && started.branch !== '*' && !isNumbered(started);
+    if (started.kind === 'sleep' || hasOwnBranch) return true;
     if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started)))
       return this.#failAsAmbiguous(started, false);
+
     if (isAfterIo)
       for (const other of this.#unlabelled) {
         const hasSameName = other.owner === started.owner && other.kind === started.kind && other.name === started.name;
@@ -121,6 +126,7 @@ export class BranchGuard {
         if (other.wasStarted || started.wasStarted) return this.#failAsAmbiguous(started, false);
         started.isParallel = true;
       }
+
     this.#unlabelled.add(started);
     return true;
   }

@@ -106,6 +106,7 @@ export class ResultDelivery {
       this.#run.scheduleTick();
       if (started.state === 'abandoned') return;
       if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
+
       this.#run.close(started, 'ended');
       started.ending = entry;
       started.deliveredAt = this.#run.deliveries;
@@ -114,6 +115,7 @@ export class ResultDelivery {
       this.#run.deliveries += 1;
       this.#signals.graph.results = this.#run.deliveries;
       if (started.owner !== undefined) started.owner.deliveries = this.#run.deliveries;
+
       if (entry.error !== undefined) {
         (started.owner?.failures ?? this.lastFailures).push(entry);
         noteFailure(value, entry, this.#run.log);
@@ -121,11 +123,13 @@ export class ResultDelivery {
       if (started.isStored) this.#options.onProgress();
       resolveOrReject(value);
     };
+
     const fail = (error: unknown): void => {
       if (entry.error !== undefined) return settle(started.reject, error);
       // The log continues after this wait, so an earlier version of the handler accepted the signal and acted on it. The wait
       // cannot start again.
       if (error instanceof InvalidSignal && this.#run.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
+
       this.#isDelivering = false;
       if (!(error instanceof InvalidSignal)) return this.#run.fail(error, started);
       if (this.#run.isOver) return;
@@ -133,6 +137,7 @@ export class ResultDelivery {
       this.#run.begin(started);
       this.#run.scheduleTick();
     };
+
     try {
       const value = started.decode(entry, this.#run.log.operations.get(entry.at)!.parts ?? NO_PARTS);
       if (!(value instanceof Promise)) return settle(started.resolve, value);

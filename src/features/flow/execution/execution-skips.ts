@@ -24,6 +24,7 @@ export function skipStored(execution: Execution, logged: LoggedOperation, owner:
   const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, placed, logged, owner, -1, () => {});
   skipped.state = 'abandoned';
   void skipped.promise.then(ignore); // so that it is not reported as unawaited
+
   execution.started.set(at, skipped);
   execution.log.undelivered.delete(at);
   execution.items.unclaimed.delete(logged);
@@ -31,6 +32,7 @@ export function skipStored(execution: Execution, logged: LoggedOperation, owner:
   (owner?.order ?? execution.order).skip(logged);
   if (kind === 'step' && !execution.log.patches.has(TOOL_KEYS))
     (execution.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
+
   const inItems =
     kind === 'map' ? execution.items.storedItems(pathOfMap(logged)).flatMap((path) => execution.items.drop(path)) : [];
   for (const open of execution.isReplaying || execution.isOver ? [] : [logged, ...inItems])

@@ -197,12 +197,14 @@ export class Execution {
     this.log.loaded();
     this.log.values.beginRun();
     this.order.beginTurn();
+
     let hasWaited = false;
     const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
     for (const { at, kind, inputs } of this.log.operations.values()) {
       hasWaited ||= kind === 'signal' && at < ITEMS && !raced.has(at);
       if (inputs !== undefined) this.#guard.compareInputs();
     }
+
     return new Promise((resolve) => {
       this.#finish = resolve;
       const settled = (end: RunEnd): void => {
@@ -217,6 +219,7 @@ export class Execution {
         if (work === undefined) settled({ is: 'returned', value });
         else void work.then(() => settled({ is: 'returned', value }), threw);
       };
+
       const root = (): Promise<void> => skeinHandlerRoot(handler, returned, threw);
       this.#signals.graph.run(root, hasWaited);
       if (this.#signals.graph.isOn) this.#signal.addEventListener('abort', this.#abort, { once: true });
@@ -252,6 +255,7 @@ export class Execution {
         onCaughtUp();
         resolve(runEnd);
       };
+
       this.#replay = { onCaughtUp, done: () => end(null), isOver: false };
       void skeinHandlerRoot(
         handler,
@@ -278,8 +282,8 @@ export class Execution {
     position?: Pick<Operation, 'at' | 'item'>,
   ): Promise<unknown> {
     const started = unrecorded(() => this.#start({ kind, name, begin, decode }, subject, branch, position));
-    if (kind === 'signal' && this.#end === null && this.#replay === null && started.owner === undefined)
-      this.#signals.add(started);
+    const isLive = this.#end === null && this.#replay === null;
+    if (kind === 'signal' && isLive && started.owner === undefined) this.#signals.add(started);
     return started.promise;
   }
 
@@ -292,12 +296,11 @@ export class Execution {
     const { kind, name } = request;
     const isReplayed = this.#replay !== null && (position?.at ?? 0) < COMPENSATIONS;
     const owner = this.items.current;
-    const placed: PlacedOperation =
-      position !== undefined
-        ? { ...position, kind, name, isAfterIo: false, isUncertain: false }
-        : owner === undefined
-          ? this.order.place(kind, name, branch)
-          : this.items.place(owner, kind, name);
+    let placed: PlacedOperation;
+    if (position !== undefined) placed = { ...position, kind, name, isAfterIo: false, isUncertain: false };
+    else if (owner === undefined) placed = this.order.place(kind, name, branch);
+    else placed = this.items.place(owner, kind, name);
+
     const { at } = placed;
     const logged = this.log.operations.get(at);
     const started = createOperation(request, placed, logged, owner, this.order.turn, this.#noteAwaited);
@@ -305,6 +308,7 @@ export class Execution {
     if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
     this.created.push(started);
     if (isReplayed && this.#replay!.isOver) return started;
+
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#openCount += 1;
     if (this.#signal.aborted) this.#abort();
@@ -313,16 +317,19 @@ export class Execution {
       this.isSpoiled = true;
       return started;
     }
+
     this.started.set(at, (this.lastStarted = started));
     if (owner === undefined) this.#results.lastFailures = [];
     else this.#noteItemStart(owner);
     this.#signals.noteStart(started, logged);
+
     if (!this.#guard.accepts(started, placed, logged, subject)) return started;
     const difference = this.#options.replayCheck.check(started, logged, subject);
     if (difference !== null) {
       this.fail(difference, started);
       return started;
     }
+
     if (logged !== undefined) this.#timers.extend('forEarlierResult');
     if (logged === undefined || logged.state === 'void') this.begin(started);
     else if (logged.kind !== kind || logged.name !== name)
@@ -398,11 +405,13 @@ export class Execution {
   /** Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether the request became durable. */
   send(request: StepRequest, chars = 0): Promise<boolean> {
     if (PROGRESS_REQUESTS.has(request.do) && this.isAbandoned((request as Operation).at)) return Promise.resolve(true);
+
     const answered = (isDurable: boolean): boolean => {
       this.#pendingRequests -= 1;
       this.#finishIfIdle();
       return isDurable;
     };
+
     this.#pendingRequests += 1;
     return unrecorded(() => this.#link.request(request, chars)).then(
       () => answered(true),
@@ -437,6 +446,7 @@ export class Execution {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
     if (started.state === 'abandoned' || !this.#guard.mayBegin(started)) return;
+
     const isUnidentified = started.isUncertain && hasEffect(started);
     // A signal wait first takes back matching signals from waits that lost a race. The handler may then have to run again from
     // the top, and `restarts` says whether that happens before or after this wait has begun.
@@ -444,6 +454,7 @@ export class Execution {
     const logged = this.log.operations.get(at);
     const loggedBefore = logged?.kind === kind && logged.name === started.name ? logged : undefined;
     const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
+
     started.inputs = undefined;
     if (inputs !== undefined || (isUnidentified && loggedBefore === undefined)) {
       // Store that the operation starts, with the hashes of its inputs, so that a replay can detect swapped branches.
@@ -484,8 +495,8 @@ export class Execution {
   #checkAllStarted(): boolean {
     for (let at = this.order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
-      if (logged !== undefined && logged.state !== 'void' && !isUnordered(logged) && !this.started.has(at))
-        this.#stop(mismatchEnd(logged, 'returns'));
+      const isExpected = logged !== undefined && logged.state !== 'void' && !isUnordered(logged);
+      if (isExpected && !this.started.has(at)) this.#stop(mismatchEnd(logged, 'returns'));
     }
     for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#stop(mismatchEnd(logged, 'returns'));
     return this.#end === null;
@@ -530,8 +541,10 @@ export class Execution {
     const finish = this.#finish;
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
-    if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0)) return;
+    const hasUnfinishedWork = this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0);
+    if (finish === null || hasUnfinishedWork) return;
     if (end.is === 'threw' && reportFailures(this, this.#results.lastFailures.splice(0))) return;
+
     this.#finish = null;
     this.isSpoiled ||= this.#signals.needsReplay;
     this.#signals.graph.setRecording(false);
@@ -554,27 +567,28 @@ export class Execution {
     this.#isTickPending = false;
     const supersededWait = this.#end === null ? this.#signals.endTrial() : null;
     if (supersededWait !== null) this.#restart(supersededWait);
+
     if (this.#results.deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
     if (!this.#guard.beginDelayed()) return;
+
     for (const started of this.#replay === null ? this.#signals.wake() : []) {
       this.#awaited.add(started);
       if (!this.isOver) this.begin(started);
     }
+
     for (const started of this.#paused) {
       if (this.log.operations.get(started.at)!.state !== 'due') continue;
       this.#paused.delete(started);
       if (started.kind === 'step') this.#awaited.delete(started);
       this.begin(started);
     }
-    if (
-      !this.#options.canSuspend ||
-      this.#awaited.size === 0 ||
-      this.#busyCount + this.#pendingRequests > 0 ||
-      this.#guard.hasDelayed
-    )
-      return;
+
+    if (!this.#options.canSuspend || this.#awaited.size === 0) return;
+    const isBusy = this.#busyCount + this.#pendingRequests > 0 || this.#guard.hasDelayed;
+    if (isBusy) return;
     if (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem')) return;
+
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
     this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });

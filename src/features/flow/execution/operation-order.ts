@@ -100,9 +100,11 @@ export class OperationOrder {
       // The label keeps other operations from taking this position, in whichever order they start.
       return { at, kind, name, branch: indexes || '+0', isAfterIo: false, isUncertain: false };
     }
+
     const placed = this.#placeInOrder(kind, name, indexes);
     // The items of a map are stored below its position, and all have to start again.
     if (this.unordered === undefined || kind === 'map') return placed;
+
     const isSame = (logged: LoggedOperation | undefined): boolean => logged?.kind === kind && logged.name === name;
     const branch = `*${indexes ?? ''}`;
     const stored = this.#findUnclaimed((logged) => isSame(logged) && logged!.branch === branch, 0);
@@ -121,14 +123,17 @@ export class OperationOrder {
     const isAfterIo = !this.#root.#isInTurn;
     this.#root.beginTurn();
     this.#root.#isInIoTurn ||= isAfterIo;
+
     if (indexes !== null && indexes !== '') {
       if (this.#isInIoTurn) (this.#unsteadyBranches ??= new Set()).add(indexes);
       const isUnsteady = this.#unsteadyBranches?.has(indexes) === true;
       return { at: this.#findByBranch(indexes), kind, name, branch: indexes, isAfterIo, isUncertain: false, isUnsteady };
     }
+
     let count = this.#counts.get(kind + name) ?? 0;
     while (this.#skipped?.has(count + kind + name) === true) count += 1;
     this.#counts.set(kind + name, count + 1);
+
     const isHidden = isAfterIo && indexes === null;
     this.#isNumbering ||= isHidden;
     const at = this.#findByName(kind, name, count, isHidden);
@@ -162,11 +167,13 @@ export class OperationOrder {
   #findByName(kind: OperationKind, name: string, count: number, isHidden: boolean): number {
     const { next } = this;
     if (!isHidden && !this.#log.hasNumbered) return next;
+
     const isSame = (each: LoggedOperation | undefined): each is LoggedOperation => each?.kind === kind && each.name === name;
     const matchingPosition = this.#findUnclaimed(
       (each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count,
     );
     if (matchingPosition !== undefined) return matchingPosition;
+
     // A new map must not pass over stored operations, because its items would repeat their work.
     if (isHidden && kind !== 'map')
       return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();

@@ -73,6 +73,7 @@ export class ReplayCheck {
     const operation = kind === 'step' ? JSON.stringify(name) : `${kind} ${JSON.stringify(name)}`;
     const problem = `${location === null ? '' : `${location}: `}agent ${plan.name} replays ${operation} with other data than it was stored with`;
     const advice = 'take the data only from the message, the state, ctx and the results of steps';
+
     this.#rules.observer?.onDifference(`${problem}; ${advice}`);
     // A cancelled message is replayed only to find its compensations, which have to run in any case.
     if (this.#rules.isStrict && payload.compensating !== true)

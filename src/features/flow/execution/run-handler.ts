@@ -126,6 +126,7 @@ function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 't
   } catch {
     // `instanceof` throws for a revoked proxy.
   }
+
   const stored = storedError(error);
   const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
   const failure: Failure = {
@@ -178,12 +179,14 @@ class HandlerRun implements SuspendedRun {
     const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
     // An at-most-once handler must not be run again from the top, so it waits in memory.
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
+
     this.#agent = agent;
     this.#plan = flow?.plan ?? { ...agent.plan, says: [...agent.plan.says, ...(io.systemOutputs ?? [])] };
     this.#payload = payload;
     this.#idempotencyKey = idempotencyKey;
     this.#environment = new RunEnvironment(agent.plan, io, flow);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
+
     const onProgress = (): void => {
       this.#restoreTimeLimit?.();
       this.#restoreTimeLimit = !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
@@ -203,6 +206,7 @@ class HandlerRun implements SuspendedRun {
       onProgress,
     });
     this.#execution = execution;
+
     this.#causedWork = stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => this.#currentPlace());
     const environment = (): RunEnvironment => this.#environment;
     const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
@@ -217,11 +221,13 @@ class HandlerRun implements SuspendedRun {
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
     const { blobs, io } = this.#environment;
+
     const pendingWrites = this.#publisher.takeOver();
     if (pendingWrites !== null) await pendingWrites;
     const loadingLog = this.#link.follow(this.#execution.receive);
     if (loadingLog !== null) await loadingLog.catch(throwInterrupted);
     if (compensating !== true) this.#publisher.discardUnfinished();
+
     const { unknownStep, ambiguity } = this.#execution.log;
     if (unknownStep !== null)
       throw asFinal(
@@ -229,6 +235,7 @@ class HandlerRun implements SuspendedRun {
           `the retry was to start from ${JSON.stringify(unknownStep)}, but ${ambiguity ?? 'this message has no such step'}`,
         ),
       );
+
     const state = await this.#readState();
     // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
     // first run too. Every run then sees the same field order.
@@ -237,7 +244,9 @@ class HandlerRun implements SuspendedRun {
         ? copyJson(message.data, message.type)
         : await loadPayload(blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
     if (referencedBlob(message.data) !== null || io.isCheck === true) this.#checkInput(data);
-    const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
+
+    const isReplayOnly = compensating === true || io.isCheck === true;
+    const cancelled = isReplayOnly ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
@@ -272,6 +281,7 @@ class HandlerRun implements SuspendedRun {
     if (this.#cleanup !== null) await this.#cleanup.finish();
     const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
     if (pendingWrites !== null) await pendingWrites;
+
     if (end.is === 'threw') throw toActivityError(end, findRethrown(end.error, this.#execution.log));
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
@@ -281,8 +291,10 @@ class HandlerRun implements SuspendedRun {
     }
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
     if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress }; // `seen: -1`: run again at once
+
     this.#spending.checkPrices();
     const outcome = await this.#complete(end.value);
+
     if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
     io.signal.throwIfAborted();
     await Promise.all(this.#beforeCommit.map((task) => environment.retryOnStorageFailure(task)));
@@ -355,6 +367,7 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const { dry } = io;
     const isReplay = flow === undefined && dry !== true;
+
     const emit = (contract: Contract, value: unknown): void => this.#emit(contract, value);
     const setState = (value: unknown): void => {
       operations.steps.rejectInsideStep('setState');
@@ -374,6 +387,7 @@ class HandlerRun implements SuspendedRun {
     };
     const messages = (): MessageOperations =>
       new MessageOperations(this.#execution, operations, () => this.#environment, message.user);
+
     const fields = {
       emit,
       say: emit,
@@ -430,6 +444,7 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
+
     const itemContext = (item: MapItem): AgentContext => {
       const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
       contextItems.set(ctx, item);
@@ -457,6 +472,7 @@ class HandlerRun implements SuspendedRun {
     executions.set(ctx.message, this.#execution);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
+
     const extend = flow?.extendContext ?? io.extendContext;
     if (extend === undefined) return ctx;
     const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
@@ -518,6 +534,7 @@ class HandlerRun implements SuspendedRun {
         } as const;
         if (!(await this.#execution.send(request, JSON.stringify(request).length)))
           throwInterrupted('its checkpoint was not committed');
+
         const text = JSON.stringify(encoded);
         this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
         if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) flow?.trace?.spend(request.spend);
@@ -546,6 +563,7 @@ class HandlerRun implements SuspendedRun {
     const { name } = this.#plan;
     const stored = this.#storedState;
     const result = this.#acceptResult(returned);
+
     let emitted: Emitted[] = [];
     for (const { contract, data, workId } of this.#emitted.splice(0)) {
       const { type } = contract;
@@ -555,9 +573,11 @@ class HandlerRun implements SuspendedRun {
       // `held` marks an output that needs approval.
       emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
     }
+
     const count = emitted.length;
     let digest = '';
-    if (io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX) {
+    const needsStaging = io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX;
+    if (needsStaging) {
       const parts = splitIntoParts(emitted as unknown as Json[]);
       emitted = parts.pop()!.part as unknown as Emitted[];
       // The outcome carries a digest in place of the staged messages, so that a replay can still compare them.
@@ -566,6 +586,7 @@ class HandlerRun implements SuspendedRun {
         parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),
       ).catch(throwInterrupted);
     }
+
     const done: { -readonly [K in keyof Completed]: Completed[K] } = { said: emitted };
     if (count > emitted.length) done.staged = { count: count - emitted.length, digest };
     if (stored.parts > 0) done.stateParts = stored.parts;
@@ -575,6 +596,7 @@ class HandlerRun implements SuspendedRun {
       if (this.#payload.memory === undefined) done.state = await stateChange(blobs, before, this.#newState, this.#stateName);
       else done.memory = this.#newState;
     }
+
     if (result !== null) done.result = staysInline(result) ? result : await storePayload(blobs, result, `the result of ${name}`);
     const steps = this.#stepNames(0);
     if (steps.length > 0) done.steps = steps;

@@ -27,6 +27,7 @@ export function createOperation(
   const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
   promise.catch(ignore); // an operation that the handler never awaits must not end the process
   promise.isUsed = false;
+
   const started: StartedOperation = {
     at,
     kind,
@@ -45,6 +46,7 @@ export function createOperation(
     reject: reject!,
     state: 'open',
   };
+
   // Do not assign the arrow function directly to the property. V8 would then allocate it in the old generation of the heap,
   // where it would keep the whole run alive.
   const onAwait = (): void => noteAwaited(started);

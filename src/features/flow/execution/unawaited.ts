@@ -73,7 +73,8 @@ export function findAbandoned(started: Iterable<StartedOperation>, log: StepLog,
   const abandoned: StartedOperation[] = [];
   for (const operation of started) {
     const { promise, state, kind, at } = operation;
-    if (at >= COMPENSATIONS || operation.isRaced === true || (kind !== 'step' && operation.isRequest !== true)) continue;
+    const isStepOrRequest = kind === 'step' || operation.isRequest === true;
+    if (at >= COMPENSATIONS || operation.isRaced === true || !isStepOrRequest) continue;
     const hasNoRival = promise instanceof StepPromise && promise.chains === 0 && operation.turn === turn;
     const hasFailed = log.operations.get(at)?.endedWith === 'error';
     if (state === 'ended' ? !isUsed(promise) && hasFailed : !isUsed(promise) || hasNoRival) abandoned.push(operation);
@@ -91,14 +92,19 @@ export function describeLeftovers({ abandoned, failedMethods = [], started, log 
     return isRequest === true && logged?.state === 'ended' && logged.endedWith !== 'error' ? [] : [name];
   });
   for (const { name, promise } of failedMethods) if (!isUsed(promise)) unawaited.push(`ctx.${name}`);
+
   const unread: string[] = [];
   const waits: Leftovers['waits'][number][] = [];
   for (const { at, kind, name, state, promise } of started.values()) {
-    if (kind !== 'signal' || state === 'dormant' || state === 'abandoned' || (state === 'ended' && isUsed(promise))) continue;
+    if (kind !== 'signal' || state === 'dormant' || state === 'abandoned') continue;
+    const wasRead = state === 'ended' && isUsed(promise);
+    if (wasRead) continue;
+
     const logged = log.operations.get(at);
     if (logged?.state === 'ended' && logged.endedWith === 'value') unread.push(name);
     else if (logged?.state === 'begun') waits.push({ at, name, until: logged.until ?? null });
   }
+
   if (unawaited.length + unread.length + waits.length === 0) return undefined;
   return { unawaited: listNames(unawaited), unread: listNames(unread), waits: waits.slice(-WAITS_MAX) };
 }

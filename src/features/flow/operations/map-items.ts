@@ -191,12 +191,14 @@ export class MapItems {
       this.#nextCompensation = Math.max(this.#nextCompensation, logged.at + 1);
       return void this.#compensations.set(`${path} ${index}`, logged.at);
     }
+
     let log = this.#logs.get(path);
     if (log === undefined) {
       this.#logs.set(path, (log = { operations: new Map(), extent: 0, hasNumbered: false }));
       const mapPath = path.slice(0, -HASH_CHARS);
       if (this.#storedItems.get(mapPath)?.push(path) === undefined) this.#storedItems.set(mapPath, [path]);
     }
+
     log.operations.set(index, logged);
     log.extent = Math.max(log.extent, index + 1);
     log.hasNumbered ||= isNumbered(logged);

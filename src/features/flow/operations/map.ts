@@ -41,12 +41,14 @@ export function startMap(
 ): Promise<unknown[]> {
   checkArgument('map', 'items', iterable, anIterable);
   checkOptions<MapOptions<unknown>>('map', options, { key: is.required(is.function), concurrency: aLimit });
+
   const values = [...iterable];
   const keys = readKeys(values, options.key);
   const { concurrency = Infinity } = options;
   const { items } = execution;
   const parent = items.current;
   const digest = sha256Hex(JSON.stringify(keys)).slice(0, 16);
+
   return unrecorded(() => {
     const marker = execution.start(
       'map',
@@ -57,10 +59,12 @@ export function startMap(
       null,
     );
     const mapPath = pathOfMap(execution.created.at(-1)!);
+
     const results = marker.then(async (stored) => {
       const [number, storedDigest] = stored as [number, string];
       const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
       const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
+
       const collected = Array.from<unknown>({ length: values.length });
       const failures: ItemFailure[] = [];
       let next = 0;
@@ -80,10 +84,12 @@ export function startMap(
           execution.review();
         }
       };
+
       if (parent !== undefined) items.countOpen(parent, 1);
       await Promise.all(Array.from({ length: Math.min(concurrency, queue.length) }, work));
       if (parent !== undefined) items.countOpen(parent, -1);
       if (failures.length === 0) return collected;
+
       failures.sort((a, b) => a.index - b.index);
       execution.adoptFailures(
         parent,
@@ -91,6 +97,7 @@ export function startMap(
       );
       throw failures[0]!.error;
     });
+
     results.catch(() => {}); // a map that the handler never awaits must not end the process
     return results;
   });
@@ -104,6 +111,7 @@ function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']
       throw asFinal(
         new InvalidOptionError(`map: the key of item ${index} must be a string or a number, not ${describeValue(key)}`),
       );
+
     const earlier = indexes.get(String(key));
     if (earlier !== undefined)
       throw asFinal(

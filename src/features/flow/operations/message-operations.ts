@@ -38,6 +38,7 @@ export class MessageOperations {
     if (name.startsWith(CALLBACK_PREFIX))
       refuse(`sendSignal: names that start with ${CALLBACK_PREFIX} are reserved for callbacks`);
     if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
+
     const description = `the signal ${name}`;
     const accepted = contract === null ? data : acceptPayload(data, description, contract);
     const value = encodeValue(accepted, description);
@@ -45,6 +46,7 @@ export class MessageOperations {
     const sender = (): string | undefined => (contract === null ? signalSender(name, data) : namedUser(contract, accepted));
     const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
     const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
+
     const sent = this.#start(`signal ${name}`, { to, value }, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
@@ -56,6 +58,7 @@ export class MessageOperations {
         barred,
         ...(contract?.user !== undefined && { userField: contract.user }),
       });
+
       // Without a user of its own, the handler may mean the message of any user. The actor cannot derive that id.
       const find = user === undefined ? flow?.findRecipient : undefined;
       const recipient = find && (async () => find(to, sender()))();
@@ -97,6 +100,7 @@ export class MessageOperations {
       const built = build();
       const request = built instanceof Promise ? await built : built;
       if ('error' in request) return void execution.send({ do: 'store', ...operation, ...request });
+
       const received = request.is === 'result' ? execution.log.childResults.get(request.id) : undefined;
       if (received !== undefined) {
         const ending = received.error === undefined ? { value: received.value ?? null } : { error: received.error };
@@ -104,10 +108,12 @@ export class MessageOperations {
       }
       void execution.send({ do: 'address', ...operation, request }, JSON.stringify(request).length);
     };
+
     const decode = ({ value = null, error }: Ending): Json | Promise<Json> => {
       if (error !== undefined) throw errorFrom(error);
       return referencedBlob(value) === null ? value : loadPayload(this.#environment().blobs, value, `the ${name}`);
     };
+
     return execution.start('call', name, begin, decode, subject);
   }
 }

@@ -205,6 +205,7 @@ export class Operations {
     checkArgument('waitForSignal', 'signal', name, aName);
     checkOptions<SignalOptions>('waitForSignal', options, { timeoutMs: aDuration });
     if (contract !== null) this.#options.environment().flow?.onSignalContract(contract);
+
     const description = `the signal ${name}`;
     const check = (stored: Json): unknown => {
       try {
@@ -214,6 +215,7 @@ export class Operations {
         throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
       }
     };
+
     const ms = waitMs(options.timeoutMs ?? Infinity);
     const item = this.#options.execution.items.current;
     const groupKey = `${item?.path ?? ''} ${name}`;
@@ -222,6 +224,7 @@ export class Operations {
       const { rank } = this.#waitGroups.get(groupKey)!;
       return { ms, ...(rank !== 0 && { rank }), ...(contract !== null && { userField: contract.user ?? '' }) };
     };
+
     const promise = this.#wait('signal', name, timing, ({ value }) =>
       value === undefined ? null : this.#load(value, description, check),
     );
@@ -259,6 +262,7 @@ export class Operations {
     const copy = acceptPayload(data, description, contract);
     const delivery = acceptDeliveryOptions(given);
     const workId = this.#causedWork?.next('start', contract, [copy])[0];
+
     const begin: BeginOperation = async (operation) => {
       const options = { ...delivery, ...this.#withSalt(workId, operation) };
       const { flow, blobs } = environment();
@@ -266,12 +270,14 @@ export class Operations {
       const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
       void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
     };
+
     const decode = ({ value, error }: Ending): { readonly id: string } => {
       if (error !== undefined) throw errorFrom(error);
       const id = JSON.parse(value as string) as string;
       this.children.set(id, type);
       return { id };
     };
+
     return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, copy));
   }
 
@@ -285,10 +291,12 @@ export class Operations {
     this.steps.checkCaller('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
+
     const description = `the input of the tool ${tool}`;
     const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, description);
     const decision = options[DECISION];
     const needsApproval = options.approval !== undefined;
+
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (decision?.denial !== undefined) {
@@ -297,16 +305,19 @@ export class Operations {
       }
       if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
         return void execution.send({ do: 'store', ...operation });
+
       const stored = await storePayload(blobs, data, description);
       void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
       void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
     };
+
     const decode = ({ value, error }: Ending): unknown => {
       if (value != null && decision !== undefined) return this.#load(value, description, toDecision);
       if (error === undefined) return { allowed: true };
       if (error.reason !== 'denied') throw errorFrom(error);
       return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
     };
+
     if (decision !== undefined) return execution.start('call', decision.name, begin, decode);
     return execution.start('call', authorizationName(tool, data), begin, decode, data);
   }
@@ -380,9 +391,11 @@ export class Operations {
       contract.to === undefined
         ? this.#causedWork?.next('call', contract, copies)
         : this.#causedWork && [this.#causedWork.forward()];
+
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve && { reserve }))) return;
+
       // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
       // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
@@ -395,6 +408,7 @@ export class Operations {
         const work = this.#withSalt(workIds?.[index], operation);
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall) : data);
       }
+
       for (const { part, chars } of splitIntoParts(staged))
         void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
       void execution.send({
@@ -407,10 +421,12 @@ export class Operations {
         ...(isRepeated ? { isRepeated } : {}),
       });
     };
+
     const decodeEnding: DecodeEnding = (ending, parts) => {
       if (ending.error !== undefined) throw errorFrom(ending.error);
       return decode(ending, parts);
     };
+
     return execution.start(
       kind,
       meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,

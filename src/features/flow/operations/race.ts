@@ -34,6 +34,7 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
   const invalidCall = entries.find(([, promise]) => execution.invalidCalls?.has(promise) === true);
   if (invalidCall !== undefined) return invalidCall[1];
   if (entries.length === 0) throw refusal('it needs at least one operation');
+
   const contestants = entries.map(([name, promise]) => ({ name, promise, operation: findOperation(execution, name, promise) }));
   for (const { name, operation } of contestants) {
     if (operation.isRaced === true) throw refusal(`${JSON.stringify(name)} is already in a race; start a new operation for each`);
@@ -66,16 +67,19 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
   const positions = contestants.map(({ operation }) => operation.at);
   // A signal that the handler has awaited by itself is used, even if it loses here.
   const unused = new Set(contestants.filter(({ operation }) => operation.state !== 'ended' || isUnreadSignal(operation)));
+
   const begin: BeginOperation = async (operation) => void execution.send({ do: 'race', ...operation, contestants: positions });
   const decode = ({ value }: Ending): Contestant => {
     const winner = value === undefined ? findWinner(contestants) : contestants.find(({ name }) => name === value);
     if (winner?.operation.state === 'ended') return winner;
     throw refusal('its stored winner is no longer one of its operations; put the change behind ctx.patched()');
   };
+
   const name = contestants.map((one) => one.name).join(', ');
   const position = { at: RACES + positions[0]! };
   const decided = execution.start('race', name.slice(0, NAME_CHARS_MAX).toWellFormed(), begin, decode, undefined, '', position);
   const race = execution.created.at(-1)!;
+
   let isDeciding = race.isStored;
   const decide = (): void => {
     const winner = findWinner(contestants);
@@ -89,6 +93,7 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
     observe(operation.promise, decide, decide);
     observe(promise, ignore, ignore);
   }
+
   const result = new WaitPromise((resolve, reject) => {
     const finish = (winner: unknown): void => {
       for (const loser of unused) if (loser !== winner) closeLoser(execution, loser);
@@ -98,6 +103,7 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
     observe(decided, finish, reject);
   });
   observe(result, ignore, ignore); // a race that the handler never awaits must not end the process
+
   const onAwait = (): void => {
     for (const { operation } of race.state === 'ended' ? [] : contestants)
       if (operation.promise instanceof WaitPromise) operation.promise.onAwait?.();

@@ -47,6 +47,7 @@ export class StepBudget {
     if (this.#hasEnded || this.#open.has(this.id)) return () => {};
     const id = `${this.id}.${(this.#calls += 1)}`;
     const amounts = estimate();
+
     if (!(await this.#tryReserve(id, amounts, isOptional))) {
       this.#chargeIncurred?.();
       this.#waiting += 1;
@@ -88,12 +89,14 @@ export class StepBudget {
     for (let polls = 0; ; polls++) {
       signal.throwIfAborted();
       if (this.#hasEnded || this.#execution.isOver) throw new Error('the step has ended while its call waited for a budget');
+
       const { promise, resolve } = Promise.withResolvers<unknown>();
       const cancel = this.#environment.after(backoffMs(polls, POLL_MS, pauseMsMax), () => resolve(null));
       signal.addEventListener('abort', resolve);
       await promise;
       signal.removeEventListener('abort', resolve);
       cancel();
+
       if (!signal.aborted && (await tryReserve())) return;
     }
     /* oxlint-enable no-await-in-loop */
@@ -104,7 +107,8 @@ export class StepBudget {
     if (!(await this.#execution.send({ do: 'reserve', ceiling, pending: { id, ...cost } }))) return false;
     const { isReserved, shortage } = await flow.describeReservation(id);
     const isSkipped = isOptional && shortage !== null;
-    if (isReserved && !isSkipped && (await flow.confirmReservation?.(ceiling)) !== false && !this.#hasEnded) {
+    const isConfirmed = isReserved && !isSkipped && (await flow.confirmReservation?.(ceiling)) !== false;
+    if (isConfirmed && !this.#hasEnded) {
       this.#open.add(id);
       this.#updateTimeLimits();
       return true;

@@ -191,6 +191,7 @@ export class StepRunner {
     const { maxAttempts, backoff } = options;
     for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? [])
       this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
+
     const { current: item, tool } = this.#options.execution.items;
     const branch = compensation === undefined && item === undefined ? currentBranch() : '';
     const retry =
@@ -204,8 +205,9 @@ export class StepRunner {
       idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item, tool),
       ...options,
     };
-    if (retry === null || this.#options.payload.named === true || compensation !== undefined || item !== undefined)
-      return this.#start(plan, branch, compensation);
+
+    const retriesInPlace = this.#options.payload.named === true || compensation !== undefined || item !== undefined;
+    if (retry === null || retriesInPlace) return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);
     result.catch(() => {}); // the handler may never await it
     return result;
@@ -299,6 +301,7 @@ export class StepRunner {
       if (isRecorded) this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
       return decodeValue(JSON.parse(text as string) as Json);
     };
+
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
       if (error !== undefined) throw errorFrom(error);
       if (value === undefined) return undefined;
@@ -308,6 +311,7 @@ export class StepRunner {
         ? parse(value)
         : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
+
     const begin: BeginOperation = (operation, logged) =>
       plan.caller.runInAsyncScope(() => this.#attempt(this.#withSalt(plan, operation), operation, logged));
     return execution.start('step', name, begin, decode, plan.run, branch, at);
@@ -342,6 +346,7 @@ export class StepRunner {
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey, retry } = plan;
+
     const description = resultName(plan.name);
     // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
     // does not run.
@@ -355,6 +360,7 @@ export class StepRunner {
       if (execution.items.tool !== undefined) await execution.items.tool.stored;
       if (budget === null || execution.isOver) return budget?.end(false);
       budget?.waitListeners.push((onlyWaits) => this.#countWaiting(onlyWaits));
+
       let value: unknown;
       const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
@@ -363,6 +369,7 @@ export class StepRunner {
       const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
       const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       const scopes: StepScope[] = [];
+
       this.running += 1;
       try {
         value = await this.#callStepFunction(plan, attempt, environment, output, budget, scopes);
@@ -378,6 +385,7 @@ export class StepRunner {
         else publisher.endStep(output, false);
         if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
+
         const error = plan.shouldRetry === undefined ? storedError(thrown) : await classifyError(plan, thrown);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
@@ -393,6 +401,7 @@ export class StepRunner {
         clearTimeout(noteTimer);
         this.running -= 1;
       }
+
       try {
         result = value === undefined ? null : JSON.stringify(encodeValue(value, description));
       } catch (error) {
@@ -403,12 +412,14 @@ export class StepRunner {
       flow?.unstored.set(idempotencyKey, result);
       hasWritten = output.hasWritten;
     }
+
     let stored: Json = result;
     let chars = result?.length ?? 0;
     if (result !== null && !textStaysInline(result)) {
       stored = await storePayload(environment.blobs, result, description);
       chars = 0;
     } else if (result !== null && flow?.mayShareValues() === true) stored = execution.log.values.share(result);
+
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     const send = (): void =>
       void execution.send(request, chars).then((isDurable) => {
@@ -440,6 +451,7 @@ export class StepRunner {
         ...(timeout === null ? [] : [timeout.signal]),
       ]));
     });
+
     const trace = environment.flow?.trace ?? null;
     const runReserved: StepFunction =
       isOptional === true && budget !== undefined && estimate !== undefined
@@ -460,6 +472,7 @@ export class StepRunner {
     const call = (): Promise<unknown> =>
       environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();
+
     const restore = environment.extend(timeoutMs!);
     const { promise: timedOut, reject } = Promise.withResolvers<never>();
     const expire = (): void => {
@@ -468,6 +481,7 @@ export class StepRunner {
       timeout.abort(error);
       budget?.end(true);
     };
+
     let cancel: (() => void) | undefined;
     const setTimerRunning = (isRunning: boolean): void => {
       cancel?.();
@@ -475,6 +489,7 @@ export class StepRunner {
     };
     setTimerRunning(true);
     budget?.waitListeners.push((onlyWaits) => setTimerRunning(!onlyWaits && output.isOpen));
+
     return Promise.race([call(), timedOut]).finally(() => {
       cancel?.();
       restore();
