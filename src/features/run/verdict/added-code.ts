@@ -68,10 +68,12 @@ export class AddedCode {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
     if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path)))))
       return true;
+
     const added = wordsIn(this.#code.map(addedLines));
     const existing = wordsIn(this.#code.map(({ before }) => before));
     const missing = missingNames(output).filter((name) => added.has(name));
     if (missing.some((name) => !existing.has(name))) return true;
+
     // Next, look at the words that occur both in the added test lines and in the added code.
     const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
     const checkedForExistence = wordsIn(
@@ -83,6 +85,7 @@ export class AddedCode {
     );
     const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
     if (used.some((name) => (declared.has(name) || checkedForExistence.has(name)) && !existing.has(name))) return true;
+
     // A word that already occurred in the old code may still be the name of a new function.
     const suspects = [...missing, ...used];
     return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));

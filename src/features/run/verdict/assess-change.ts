@@ -33,12 +33,14 @@ export function assessActivity(
       const { supersedes } = composition ?? {};
       return table['work.check']({ ...payload, ...checked, ...(supersedes && { supersedes }) }, io);
     };
+
     const result = await check(compose);
     if (result.violations.length > 0 && withoutOlderTests !== undefined) {
       const rest = await check(withoutOlderTests);
       if (rest.violations.length === 0 && rest.measured?.reproduction?.status === 'fails') return { ...rest, crossTests: [] };
     }
     if (result.violations.length > 0 || result.untested !== undefined) return { ...result, crossTests: [] };
+
     const crossTests: work.CrossTest[] = [];
     const site = { checks, trees, payload, io, base: await trees.readTreeId(payload.evidence.parent) };
     for (const { fence, change } of rivals) {
@@ -66,6 +68,7 @@ async function crossTest(
 ): Promise<work.CrossTest[]> {
   const tests = (await trees.changes(base, author.tree)).filter(({ path }) => isTestFile(path));
   if (tests.length === 0) return [];
+
   const ownTests = (await trees.changes(base, subject.tree)).filter(({ path }) => isTestFile(path));
   const edits = [
     ...ownTests.map(({ path, before }) => [path, before] as const),
@@ -73,11 +76,13 @@ async function crossTest(
   ];
   const mixed = await trees.edited(subject.tree, new Map(edits));
   if (mixed === author.tree || mixed === subject.tree) return [];
+
   const { unstable, serial } = payload;
   const specs = (await readVerdicts(io.blobs, payload.baseline)).flatMap(({ spec }) => spec ?? []);
   const request = { checks: specs.length > 0 ? specs : payload.checks, redetect: true, serial, unstable, wants: runsTests };
   const run = async (tree: string, blames: (verdict: Verdict) => boolean): Promise<Verdict[]> =>
     (await runChecks(checks, { ...payload, tree }, { ...request, blames }, io)).results.map(({ verdict }) => verdict);
+
   // The author's own verdicts are cached from its assessment.
   const passed = await run(author.tree, () => false);
   const failures = (verdict: Verdict): string[] =>
@@ -86,6 +91,7 @@ async function crossTest(
       verdict,
       unstable,
     );
+
   const failing: string[] = [];
   for (const verdict of await run(mixed, (found) => failures(found).length > 0)) {
     const output = verdict.output === null ? '' : String(await io.blobs.get(verdict.output));
@@ -94,6 +100,7 @@ async function crossTest(
       failing.push(...failures(verdict));
   }
   if (failing.length === 0) return [];
+
   const named = failing.slice(0, TESTS_NAMED).map((test) => clip(test, NAME_CHARS_MAX));
   return [{ codeOf: subject.fence, testsOf: author.fence, failed: failing.length, failing: named }];
 }

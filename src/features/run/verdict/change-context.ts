@@ -55,6 +55,7 @@ export async function readChange(
   const treeFiles = [...base.keys()];
   const readFile = async (path: string): Promise<string | null> =>
     base.has(path) ? cachedText(io, gitOptions, base.get(path)!) : null;
+
   const taskChecks = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
   const tree = { treeFiles, readFile };
   const { checks } = payload;
@@ -82,6 +83,7 @@ export async function readChange(
   // With too many paths to search, assume that there are such tests. `git grep` exits with 1 if nothing matches.
   const hasInlineTests =
     mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, gitOptions)).code !== 1);
+
   // A change may alter the checks in three ways:
   // - It edits a file with inline tests.
   // - It edits a manifest while the run has no checks, and so could add one.

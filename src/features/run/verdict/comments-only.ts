@@ -32,16 +32,19 @@ export async function commentsOnlyReasons(
   const paths = taken.files.flatMap(({ path }) => (isDocument(path) ? [] : [path]));
   if (!payload.spec.given || paths.length === 0 || patch.length > PATCH_BYTES_MAX) return [];
   if (paths.some((path) => syntaxForPath(path) === null)) return [];
+
   const { added, removed, renamedFrom } = readPatch(new TextDecoder().decode(patch));
   const [addedLines, removedLines] = [added, removed].map((lines) =>
     lines.flatMap(({ path, text }) => (isDocument(path) ? [] : [text])),
   );
   const lines = [...addedLines!, ...removedLines!];
   if (lines.length === 0 || renamedFrom.length > 0 || lines.some((line) => DIRECTIVE.test(line))) return [];
+
   const countTodos = (texts: readonly string[]): number => texts.filter((text) => TODO_MARKER.test(text)).length;
   if (asksOnlyForComments(payload.spec, countTodos(addedLines!) > countTodos(removedLines!))) return [];
   for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io))
     if (before === null || after === null || !isCommentChange({ path, before, after })) return [];
+
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
   const detail = `${ONLY_COMMENTS} in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;
   return [{ kind: 'incomplete', detail }];

@@ -46,6 +46,7 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
       swapTests(await runs.change(version.tree, code), use, 'after', roles);
     const reference = await withCode(version.reference);
     const restored = await withCode(tree);
+
     const failures: string[] = [];
     for (const spec of version.checks.filter(({ kind }) => kind === 'tests'))
       failures.push(...(await findFailures(runs, version.checks, spec, reference.tree, restored)));
@@ -67,6 +68,7 @@ async function findFailures(
     ({ path, before }) => before !== null || path.endsWith('.go'),
   );
   if (files?.length === 0) return [];
+
   const narrowed = await runs.narrowed(spec, files?.map(({ path }) => path) ?? []);
   for (const check of narrowed === null ? [spec] : [narrowed, spec]) {
     const before = await runs.runNarrowed(reference, specs, check);
@@ -110,10 +112,12 @@ export async function withReplacedTests(
     ),
   ]);
   if (replaced.size === 0 || !checks.some(({ kind }) => kind === 'tests')) return earlier;
+
   const newest = earlier.at(-1);
   // The newest version is enough if it is not outdated, has the same scripts, and none of the replaced files changed since.
   const mayCover = newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
   if (mayCover && !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))) return earlier;
+
   const version = { task: runs.accepted.payload.task, tree: oldTree, checks, scripts, reference: newTree, isOutdated: false };
   return [...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)), version];
 }

@@ -48,6 +48,7 @@ export async function selfContainedEdits(runs: TrialRuns, restored: Swapped, spe
     const mayBeSelected = (name: string): boolean => name.includes(baseName(path)) || now.files?.[name] === path;
     if (!files.includes(path) && Object.keys(now.tests ?? {}).some(mayBeSelected)) return null;
   }
+
   const search = ['-l', '-F', '-w', ...[...paths.flatMap(importNames), 'isolate: false'].flatMap((text) => ['-e', text])];
   const referrers = await grepTree(runs.io, runs.accepted.payload, search, []);
   const mayImport = (path: string): boolean =>

@@ -65,6 +65,7 @@ export async function examineChange(given: TrialRuns, base: TaskBase | null, onP
   const { isByAuthor = false, ...examined } = findings;
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
+
   const withMeasurements = (found: work.Measurements): Examined => {
     const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
     const measured: work.Measurements = {
@@ -79,6 +80,7 @@ export async function examineChange(given: TrialRuns, base: TaskBase | null, onP
       ? { ...examined, measured }
       : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
   };
+
   const onReproduced = (soFar: work.Measurements): void => onProgress(withMeasurements(soFar), 'verified');
   return withMeasurements(await measureChange(runs, evidence, base?.commit ?? evidence.parent, onReproduced));
 }
@@ -150,6 +152,7 @@ class Examination {
     ];
     // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
+
     // If the change touches tests or checks, restore their previous version and run it against the new code (the `after` side).
     // `use` describes the scripts and tools of the checks, and is null if the change touches neither tests nor checks.
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
@@ -157,6 +160,7 @@ class Examination {
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
     const previous =
       restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, pairs, specs);
+
     // In a baseline on demand, a passing type check, linter or build has not run on the base.
     const wants = (spec: work.CheckSpec): boolean => isStatic(spec) && (previous?.get(spec.name)?.status ?? 'green') !== 'green';
     const base = this.#accepted.payload.baseOnDemand;
@@ -170,6 +174,7 @@ class Examination {
     const weakened = editedTestReasons(failures, edited);
     const nonStyleVerdicts = histories.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
     if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
+
     const isClaimed = await this.#claimPredicate(restored);
     // Also run the test versions that earlier tasks of this run have replaced.
     const earlierResult = await runEarlierTests(this.#runs);
@@ -182,6 +187,7 @@ class Examination {
       ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
+
     let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
     // If the replaced tests still pass, store them, so that later changes must pass them too. If they fail, they are not stored,
     // because the change can then land only with a person's approval.
@@ -190,6 +196,7 @@ class Examination {
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
       earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
     }
+
     // `asked` is the task's title and text. It may name tests that failed before the change.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
@@ -198,6 +205,7 @@ class Examination {
     if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green'))
       review.push(...stillFailing(asked, tests, this.#unstable));
     onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
+
     const proof = new Proof(this.#runs, () => this.#readChange());
     const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
     return { review, ...evidence, flaky: this.#runs.flaky, earlier };
@@ -211,8 +219,9 @@ class Examination {
   #previousVersionFailures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
     const { before, after, previous } = history;
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
-    if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
-      return failures;
+    const passesOnlyAfterEdit = previous?.status === 'red' && before.status === 'red' && after?.status === 'green';
+    if (failures.length > 0 || !passesOnlyAfterEdit) return failures;
+
     // The check failed before, and its previous version still fails on the new code, but the edited version passes. The edit may
     // be all that made it pass. Without test names this cannot be ruled out, so report an edit of an existing test or script.
     // Edited scripts are ignored if the check now names its tests.
@@ -242,6 +251,7 @@ class Examination {
     const { repository } = this.#accepted.payload;
     const judging = await judgingFiles(this.#runs.io, { repository, base: change.oldTree }, files, use);
     const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
+
     for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
       if (paths.length === 0) continue;
       const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
@@ -281,6 +291,7 @@ class Examination {
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
     const taskChecks = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
     if (taskChecks.length === 0) return [];
+
     const specs = [...shared, ...taskChecks.map(({ spec }) => spec)];
     const restored = await this.#swap(this.#single.parent, specs, 'after');
     if (restored.tree === this.#accepted.payload.tree) return [];
@@ -290,12 +301,14 @@ class Examination {
     });
     const failing = taskChecks.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
     if (failing.length === 0) return [];
+
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
     const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
     const use = await this.#runs.checkUse(this.#single.parent, specs);
     const rewritten = [...restored.tests, ...restored.settings].filter(
       ({ path, before }) => before !== null && !mayBeCode(path, use),
     );
+
     const failures = failing.flatMap((after) => {
       const before = parent?.get(after.check);
       if (before === undefined) return [];

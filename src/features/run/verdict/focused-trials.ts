@@ -41,6 +41,7 @@ export class FocusedTrials {
       if (verdict === null) whole.add(spec.name);
       else found.set(spec.name, verdict);
     }
+
     const blames = (verdict: Verdict): boolean => failures(verdict).length > 0;
     const rest = await this.#runs.verdicts(tree, specs, { wants: ({ name }) => whole.has(name), blames });
     return rest === null ? null : new Map([...found, ...rest]);
@@ -58,11 +59,13 @@ export class FocusedTrials {
     const now = runs.current(check.name)!;
     const narrowed = now.tests === null ? null : await runs.narrowed(check, files, false);
     if (narrowed === null) return null;
+
     const blames = (each: Verdict): boolean => each.tests !== null && failures(each).length > 0;
     const verdict = await runs.runNarrowed(tree, specs, narrowed, { blames });
     if (verdict === undefined || (verdict.tests === null && verdict.findings.length === 0)) return null;
     const failing = failures(verdict);
     if (failing.length === 0) return this.#hasOtherFiles && verdict.findings.length === 0 ? null : verdict;
+
     // A test may fail alone whatever the code, because it depends on the others or on the script that starts them.
     const isWhole = Object.keys(now.tests!).every((test) => verdict.tests?.[test] !== undefined);
     if (isWhole && narrowed.command.split(' ')[0] === check.command.split(' ')[0]) return verdict;

@@ -41,6 +41,7 @@ function editedNames(path: string, before: string, after: string): string[] {
   const old = statements(before);
   const now = statements(after);
   const edited = [...[...old].filter((each) => !now.has(each)), ...[...now].filter((each) => !old.has(each))];
+
   return edited.flatMap((statement) => {
     const name = FUNCTION_OR_CLASS.exec(statement)?.[1];
     if (name !== undefined || WITHOUT_VALUES.test(statement)) return name ?? [];

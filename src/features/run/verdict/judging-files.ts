@@ -33,10 +33,12 @@ export async function judgingFiles(
   const references = [...new Set(data.flatMap(referencesTo))];
   if (references.length === 0) return found;
   if (references.length > REFERENCES_MAX) return [...found, ...data];
+
   const { commonDir } = await repositoryAt(io, repository);
   const search = ['grep', '-I', '-F', '-o', '-z', ...references.flatMap((reference) => ['-e', reference]), base, '--'];
   const matches = await git(io, search, { cwd: commonDir, gitDir: commonDir, outputBytesMax: MATCH_BYTES_MAX });
   if (matches.outputLimit || matches.code > 1) return [...found, ...data];
+
   const referrers = new Map<string, Set<string>>();
   for (const line of matches.out.split('\n')) {
     const [file = '', reference = ''] = line.slice(base.length + 1).split('\0');

@@ -19,6 +19,7 @@ export async function measureChange(
     onReproduced({ notMeasured: [] });
     return measureTestStrength(runs, request, null);
   }
+
   const { payload, compared } = runs.accepted;
   const baseline = compared.flatMap(({ before }) =>
     before === null ? [] : { ...before, spec: { ...before.spec, name: before.check } },
@@ -26,6 +27,7 @@ export async function measureChange(
   const probe = await runs.probe();
   const site = { checks: runs.checks, target: payload, baseline, unstable: runs.unstable, io: runs.io, probe };
   const baseTree = await (await runs.trees()).readTreeId(base);
+
   const { result, ...tried } =
     kept === undefined
       ? await tryReproduction(site, request.reproduction!, baseTree)
@@ -33,6 +35,7 @@ export async function measureChange(
   onReproduced({ notMeasured: [], reproduction: result });
   if (result.status !== 'fails')
     return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };
+
   // The change is sent back or held in any case, so spend no more than usual on it.
   const depth = request.depth === 'full' ? 'quick' : request.depth;
   const strength = await measureTestStrength(runs, { ...request, depth }, null);

@@ -48,6 +48,7 @@ async function runEditedFiles(
 ): Promise<Verdict | null> {
   if (after === null || after.spec.command !== before.spec.command) return null;
   if (isStatic(after.spec)) return after.status === 'green' && !(await mayWeakenStaticChecks(runs, restored)) ? after : null;
+
   const edits = await selfContainedEdits(runs, restored, after.spec);
   if (edits?.length === 0) return after;
   if (edits === null || after.tests === null || before.tests === null || after.findings.length > 0) return null;
@@ -68,6 +69,7 @@ async function runEditedFiles(
     if (verdict?.tests == null) return null;
     const hasPassed = verdict.status === 'green' || missesCoverageOnly(verdict);
     if (!hasPassed && (verdict.status !== 'red' || testsInState(verdict, 'fail').length === 0)) return null;
+
     const repeated = new Set([...pathsIn('after'), ...places(verdict).values()]);
     const tests = new Map(Object.entries(after.tests!).filter(([test]) => !repeated.has(placeOf.get(test) ?? '')));
     const failsElsewhere = after.status === 'red' && [...tests.values()].includes('fail');
@@ -76,6 +78,7 @@ async function runEditedFiles(
       if (tests.has(title)) return null;
       tests.set(placeOf.has(qualified) ? qualified : title, state);
     }
+
     const outcome =
       hasPassed && !failsElsewhere ? ({ status: 'green', exitCode: 0 } as const) : ({ status: 'red', exitCode: 1 } as const);
     return {
@@ -86,6 +89,7 @@ async function runEditedFiles(
       counts: null,
     };
   };
+
   if (pathsIn('before').length === 0) return asWhole({ ...after, status: 'green', tests: {}, files: {} });
   if (previousFiles === null) return null;
 
@@ -93,6 +97,7 @@ async function runEditedFiles(
   const previous = asWhole(await runs.runNarrowed(restored.tree, specs, previousFiles, { ...trial, blames }));
   if (previous === null || isGo || previousFailures({ before, after, previous }, runs.unstable, true).length === 0)
     return previous;
+
   // A failure must not come from running the files alone.
   const control = currentFiles && asWhole(await runs.runNarrowed(runs.accepted.payload.tree, specs, currentFiles));
   return Object.entries(after.tests).every(([test, state]) => control?.tests![test] === state) ? previous : null;

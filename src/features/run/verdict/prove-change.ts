@@ -82,6 +82,7 @@ export class Proof {
       // A repaired test existed before the change, and a task's check comes from the person who wrote the task.
       if (verifiedBy.length > 0) return { verifiedBy, isByAuthor: step !== steps[0] && !isTaskCheck, newTests: [] };
     }
+
     const newTests = [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests]));
     return { verifiedBy: [], newTests, failsWithout: this.#failedByName.size > 0, checkNotes: this.#checkNotes };
   }
@@ -103,6 +104,7 @@ export class Proof {
         if (isWhole && payload.mends.includes(now.check)) found.push(now.check);
         continue;
       }
+
       const passing = [...tests, ...unloadable].filter((test) => now.tests?.[test] === 'pass');
       if (passing.length === 0 && !isWhole) continue;
       const ran = await this.#ranAndFailed(before, now, false, passing);
@@ -139,6 +141,7 @@ export class Proof {
       { tree: oldTree, specs: compared.flatMap(({ before }) => (before === null ? [] : { ...before.spec, name: before.check })) },
       { tree: newTree, specs: compared.flatMap(({ after }) => after?.spec ?? []) },
     ];
+
     const rounds = (await this.#addedCode()).changesCode ? 1 : ROUNDS_WITHOUT_CODE;
     let stable = tests;
     // Alternate between the old tree (even runs) and the new tree (odd runs).
@@ -181,6 +184,7 @@ export class Proof {
               this.#recordUnproven(after.check, this.#newPassing(after, null));
       }
     }
+
     if (inspectingChecks.length === 0) return [];
     const { oldTree, files } = await this.#change();
     // A check that names no changed file may inspect build output, so the run's checks must run first.
@@ -205,6 +209,7 @@ export class Proof {
       wants: (spec) => own.includes(spec),
       blames: ({ check, status }) => status === 'red' && runsTests(this.#currentVerdict(check).spec),
     });
+
     const found: string[] = [];
     for (const old of verdicts?.values() ?? []) {
       // A null exit code means that the check was killed, timed out or never started, which is no evidence.
@@ -240,12 +245,16 @@ export class Proof {
     only: readonly string[] = [],
   ): Promise<readonly string[]> {
     if (!wasSeenToPass(now)) return [];
-    if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
+    const passedAsWhole = old.status === 'green' && old.tests === null;
+    if (old.exitCode === null || missesCoverageOnly(old) || passedAsWhole) return [];
+
     const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
     const failed = wanted(this.#failures(old, now));
     if (failed.length > 0 && (await this.#isGenuineFailure(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
+
     const isRepaired = old.status !== 'green' && now.status === 'green';
-    const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE_CHECK] : [];
+    const absentWithoutNames = isRepaired ? [WHOLE_CHECK] : [];
+    const absent = now.tests !== null ? this.#newPassing(now, old) : absentWithoutNames;
     if (failed.some((test) => test !== WHOLE_CHECK)) this.#failedByName.add(now.check);
     this.#recordUnproven(now.check, [...failed, ...wanted(absent)]);
     return [];
@@ -260,7 +269,8 @@ export class Proof {
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
     // New tests may need a package that the old tree lacks.
     if (changesPackages && isWhole && hasNewTests) return false;
-    if ((changesPackages || (isWhole && testCounts(old) === null)) && hasCompileError(output)) return false;
+    const mayNotHaveBuilt = changesPackages || (isWhole && testCounts(old) === null);
+    if (mayNotHaveBuilt && hasCompileError(output)) return false;
     return !(await (await this.#addedCode()).mayExplainFailure(output, hasNewTests));
   }
 
@@ -292,6 +302,7 @@ export class Proof {
   /** Finds unproven tests that run and fail, twice, when the new functions are emptied. */
   async #findFailuresOnEmptiedCode(): Promise<string[]> {
     if (this.#unproven.size === 0) return [];
+
     const added = await this.#addedCode();
     if (!added.hasAssertion) this.#failedByName.clear();
     const { taskChecks } = this.#runs.accepted;
@@ -304,6 +315,7 @@ export class Proof {
       run: (tree, specs, wanted) => (this.#focus ?? new FocusedTrials(this.#runs, null)).verdicts(tree, specs, wanted, proved),
     });
     this.#checkNotes = notes;
+
     const found: string[] = [];
     for (const emptied of verdicts) {
       this.#failedByName.delete(emptied.check);

@@ -22,6 +22,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
   ];
   const opaqueChecks = passed.filter((verdict) => reportsNoTests(verdict, verdict.spec)).map(({ spec }) => spec);
   if (opaqueChecks.length === 0) return [];
+
   const code = files.filter(({ path, after }) => after !== null && isCode(path));
   await trees.load(code.flatMap(({ before, after, renamedFrom }) => [before, after, renamedFrom]));
   const edits = new Map<string, ChangedFile['after']>();
@@ -31,6 +32,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
     if (failing !== text) edits.set(path, await trees.store(failing, after!.mode));
   }
   if (edits.size === 0) return [];
+
   // `wants` selects the checks to run, and `blames` selects the verdicts that a rerun must confirm.
   const verdicts = await runs.verdicts(
     await trees.edited(newTree, edits),

@@ -50,7 +50,8 @@ function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
 export function reviewerObjection(result: work.ReviewerResult): string | null {
   const { ended, exitCode, said, tail, touched, provider, hold } = result;
   const isVerdict = VERDICT.test((said ?? tail).trim().split('\n').at(-1)!);
-  return isVerdict && ended === 'exit' && exitCode === 0 && touched.length === 0 && provider === undefined ? hold : null;
+  const endedCleanly = ended === 'exit' && exitCode === 0 && touched.length === 0 && provider === undefined;
+  return isVerdict && endedCleanly ? hold : null;
 }
 
 /**

@@ -43,9 +43,11 @@ export async function screenChange(
   const { mayAlterChecks, ...context } = await readChange(target, taken, io);
   const screenInput: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, holdsUnclaimed, ...context };
   const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', screenInput)) as Screening;
+
   const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
   const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);
+
   // Search the new lines for faked work, such as stubs. `branches` are new comparisons with literals, which may special-case a
   // test's input.
   const { review: faked = [], branches = [] } =
@@ -54,6 +56,7 @@ export async function screenChange(
   // Branches on a test's input. One that returns the expected value needs review. The others have the kind `special-case`, and
   // are only flagged.
   const cases = tests.size === 0 ? [] : ((await pure.run('specialCases', { branches, tests })) as work.ReviewReason[]);
+
   return {
     violations,
     review: [...review, ...faked, ...cases.filter(({ kind }) => kind !== 'special-case')],

@@ -43,11 +43,13 @@ export async function screenOutput(
     { commit, files },
     io,
   );
+
   const screenInput: ScreenInput = { files, patch: diff ?? new Uint8Array(), claims, ...context };
   const found = (await pure.run('screen', screenInput)) as Screening;
   // New dependencies and network calls matter here only if the `hold:` setting lists them.
   const versions = await readVersions(place, commit, hold.length === 0 ? [] : found.mayBeFlagged, io);
   const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);
+
   const reasons = [
     ...(diff === null ? [{ kind: 'unreadable', detail: 'the diff is too large to be screened' } as const] : []),
     ...found.review.filter(({ kind }) => origin !== undefined || !USUAL_IN_OUTPUT.has(kind)),

@@ -28,6 +28,7 @@ export function screenedTake({
     const isReproduction = payload.reproductionBy !== undefined;
     const taken = await (isReproduction ? takeReproduction(places, payload, io) : take(payload, io));
     if (taken === null) return null;
+
     const { files } = taken;
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
     const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
@@ -36,6 +37,7 @@ export function screenedTake({
     }));
     // A reproduction is screened when it is added to a change.
     if (isReproduction) return { ...taken, fence: payload.fence, violations: [...taken.violations, ...leaked] };
+
     const patch = await io.blobs.get(taken.patch);
     const { flagged, ...found } = await screenChange(pure, payload, { ...taken, patch }, io);
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');

@@ -26,6 +26,7 @@ function findSettingsProblem({ hold = [], quarantine = 0, regenerate }: RunReque
   if (unknown !== undefined) return `hold: "${unknown}" is not one of ${FLAG_KINDS.join(', ')}`;
   if (!Number.isSafeInteger(quarantine) || quarantine < 0)
     return `quarantine is ${quarantine}, but must be a whole number from 0`;
+
   if (regenerate === undefined) return null;
   const { command, paths, timeoutMs = REGENERATE_TIMEOUT_MS } = regenerate;
   if (command.trim() === '') return 'regenerate.command is empty';

@@ -14,6 +14,7 @@ export interface TaskBase {
 export async function findTaskBase(places: Places, payload: work.CheckPayload, io: ActivityIo): Promise<TaskBase | null> {
   const earlier = payload.evidence?.earlier;
   if (earlier === undefined) return null;
+
   const options = await runtimeGit(io, places, payload);
   const lines = async (...args: string[]): Promise<string[]> =>
     (await gitOk(io, args, options)).split('\n').filter((line) => line !== '');

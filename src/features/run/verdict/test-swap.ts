@@ -54,6 +54,7 @@ export async function swapTests(
     edits.set(file.path, version);
     swapped[typeof role === 'string' ? role : role.holds].push(file);
   }
+
   const [codeTree, testTree] = codeSide === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
   // If every changed file was swapped entirely, the result is simply the other side's tree.
   const isFullySwapped = files.every((file) => edits.get(file.path) === file[testSide]);

@@ -77,6 +77,7 @@ export class TrialRuns {
     const wants = (spec: work.CheckSpec): boolean => !isStatic(spec) || mends.includes(spec.name);
     const verdicts = await this.verdicts(tree, specs, { wants, blames: () => false });
     if (verdicts === null) return null;
+
     const compared = pairs.map((pair) => {
       const before = verdicts.get(pair.after!.check) ?? pair.after!;
       return { ...pair, before: { ...before, spec: pair.after!.spec } };

@@ -15,6 +15,7 @@ export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
 function withRound(before: work.EarlierWork, task: work.TaskRecord): work.EarlierWork {
   const { evidence, verifiedBy = [], accepted = [] } = task;
   if (isPlainMerge(task)) return before;
+
   const result = evidence?.reproduction;
   const attempt = task.attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   // A person has overruled the reproduction, or it passed for the wrong reason. A later change alters neither.

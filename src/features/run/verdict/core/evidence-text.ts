@@ -126,6 +126,7 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
     otherChecks.length === 0
       ? []
       : [`${OWN_DIRECTORY}, which leaves out ${listed(otherChecks, otherChecks.length, NAMED[detail])}`];
+
   if (detail === 'brief') {
     const clauses = [
       ...counts,
@@ -135,6 +136,7 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
     if (counts.length === 0 && remedy !== undefined) clauses.push(remedy.why);
     return [...(clauses.length === 0 ? [] : [clauses.join('; ')]), ...gaps, ...(gaps.length === 0 ? [] : scope)];
   }
+
   const reasons = [...new Set(strength.notMeasured.map(({ why }) => why))].map((reason) => {
     const entries = strength.notMeasured.filter(({ why }) => why === reason);
     return `${notMeasuredClause(strength, entries)}: ${shortened(reason, REASON_CHARS_MAX)}`;
@@ -168,6 +170,7 @@ function gapLines({ lines, hunks, mutants }: work.TestStrength, named: number): 
   const notRun = lines?.notRun ?? [];
   const ran = ({ path, from, to }: work.LineRange): boolean =>
     !notRun.some((range) => range.path === path && range.from <= from && to <= range.to);
+
   const gaps: string[] = [];
   if (lines !== undefined && notRun.length > 0) {
     const shown = notRun.slice(0, named);
@@ -176,9 +179,11 @@ function gapLines({ lines, hunks, mutants }: work.TestStrength, named: number): 
     const more = notRun.length > shown.length || rest > 0 ? ' and more' : '';
     gaps.push(`no test runs ${shown.map(formatLineRange).join(', ')}${more}`);
   }
+
   const unnoticed = hunks?.survivors.filter(ran).map(formatLineRange) ?? [];
   if (hunks !== undefined && unnoticed.length > 0)
     gaps.push(`no test notices the change to ${listed(unnoticed, unnoticed.length + unlisted(hunks), named)}`);
+
   const survivors = (mutants?.survivors ?? [])
     .filter(({ path, line }) => ran({ path, from: line, to: line }))
     .map(({ path, line, change }) => `${change} at ${path}:${line}`);

@@ -73,6 +73,7 @@ export function failureText(input: FailureInput): string {
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     parts.push(`What to do:\n${rules.map((rule) => `- ${advice[rule]}`).join('\n')}`);
   }
+
   if (parts.length === 0) parts.push('The change did not land.');
   if (edits !== undefined) parts.push(editsText(edits));
   let text = truncateBytes(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
@@ -119,6 +120,7 @@ const FAILURE_LINE =
 /** Shortens output to `max` bytes: the first failures and the last lines, with a marker that says how much was left out. */
 function excerpt(text: string, max: number): string {
   if (byteLength(text) <= max) return text;
+
   const lines = text.split('\n');
   const first = lines.findIndex((line) => FAILURE_LINE.test(line.slice(0, 400)));
   const available = max - 60; // reserves space for two omission markers
@@ -128,6 +130,7 @@ function excerpt(text: string, max: number): string {
   const headEnd = text.length - last.length;
   // The first failure already lies in the last lines, so show only the end.
   if (offset >= headEnd) return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
+
   const head = truncateBytes(text.slice(offset, headEnd), available - byteLength(last), 'start');
   const missing = headEnd - offset - head.length;
   return `${offset > 0 ? '[...]\n' : ''}${head}${missing > 0 ? `\n[${missing} characters left out]\n` : ''}${last}`;

@@ -44,6 +44,7 @@ function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.T
   // An agent whose `only` field is set works only for that goal. Quarantine does not apply to it, because it is part of Skein or
   // of the user's goal definitions.
   if (quarantine === undefined || agent?.only !== null) return [];
+
   // `standing` is the agent's record from other runs, so add the changes that it has landed in this run. Changes that a person
   // made (`editedBy`) and merges that git made alone (`automatic`) do not count.
   let accepted = agent.standing?.landed ?? 0;

@@ -29,12 +29,14 @@ export function findRegressions(
   const violations = new Violations();
   const flaky = new Set(unstable);
   const now = new Map(candidate.map((verdict) => [verdict.check, verdict]));
+
   for (const check of mends) {
     const before = baseline.find((verdict) => verdict.check === check);
     const after = now.get(check);
     if (before === undefined || after === undefined || !isBetter(before, after, flaky))
       violations.add('not-mended', `${check}: no failing test was fixed and no finding was removed`);
   }
+
   for (const before of baseline) {
     // A check without a result at the baseline cannot regress. It is reported separately as unusable.
     if (before.status === 'unavailable' || before.status === 'timed-out') continue;
@@ -71,13 +73,16 @@ function compareVerdicts(
       'check-could-not-run',
       `${check}: it no longer gives a SARIF report${after.cause === '' ? '' : `: ${after.cause}`}`,
     );
+
   const exitText = after.status === 'timed-out' ? 'timed out' : `exit code ${after.exitCode ?? 'none'}`;
   const failureDetail = `${check}: ${exitText}${after.cause === '' || after.cause === exitText ? '' : `, ${after.cause}`}`;
   // After a crash or timeout, report only its cause. Listing the tests that did not run would add nothing.
   if (after.status === 'timed-out' || hasCrashed(before, after))
     return violations.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', failureDetail);
+
   if (before.tests === null || after.tests === null) compareCounts(before, after, flaky, violations);
   else compareTests(before, after, flaky, violations);
+
   // If the check passes, the repository tolerates its warnings, so new warnings are not violations.
   if (after.status === 'green') return;
   for (const finding of addedFindings(before, after)) violations.add('finding-added', `${check}: ${finding}`);
@@ -125,7 +130,9 @@ function compareCounts(
 ): void {
   const was = testCounts(before);
   const is = testCounts(after);
-  if (was === null || is === null || flaky.has(before.check) || onlyUnstableFailed(after, flaky)) return;
+  if (was === null || is === null) return;
+  const isExcused = flaky.has(before.check) || onlyUnstableFailed(after, flaky);
+  if (isExcused) return;
   if (is.failed > was.failed)
     violations.add('test-failed', `${before.check}: the number of failing tests rose from ${was.failed} to ${is.failed}`);
 }

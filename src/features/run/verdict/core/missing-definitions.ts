@@ -55,6 +55,7 @@ function definitionEnd(code: string, start: number, indent: string, isIndented: 
     if ('([{'.includes(char)) depth += 1;
     else if (')]}'.includes(char)) depth -= 1;
     if (depth > 0) continue;
+
     // A brace may also close a return type, which the body then follows.
     const closesBody = char === '}' && !/^[>[\] ]*(?:\{|=>)/.test(code.slice(at + 1, at + 12));
     if (!isIndented && (char === ';' || closesBody)) return at + 1;

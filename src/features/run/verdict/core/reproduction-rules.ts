@@ -37,12 +37,14 @@ export function remainingFailures(before: ReproductionRun, verdicts: readonly wo
     const { check } = old;
     const now = verdicts.find((verdict) => verdict.check === check);
     if (now === undefined) return [{ check, test: null }];
+
     const failing = addedFailures(now, before);
     const own = reproduced.filter((failure) => failure.check === check);
     if (own.length === 0) return failing.filter(({ test }) => test !== null);
     // If the tests no longer load, all of them fail.
     if (failing.length > 0) return failing[0]!.test === null ? own : failing;
     if (now.tests === null) return own.some(({ test }) => test !== null) || testCounts(now)?.passed === 0 ? own : [];
+
     const passing = new Set(pairVerdicts(old, now).map((pair) => (pair.after?.state === 'pass' ? pair.before?.name : null)));
     return own.filter(({ test }) => test !== null && !passing.has(test));
   });
@@ -91,6 +93,7 @@ export function asCommitted(
 
 function addedFailures(verdict: work.CheckVerdict, { baseline, unstable }: ReproductionRun): Failure[] {
   if (verdict.status === 'green') return [];
+
   const { check } = verdict;
   const flaky = new Set(unstable);
   const same = baseline.find((known) => known.check === check);
@@ -101,13 +104,16 @@ function addedFailures(verdict: work.CheckVerdict, { baseline, unstable }: Repro
     );
   // Some runners list a file that does not load as a failed test.
   const isLoadError = (test: string): boolean => verdict.findings.some((finding) => finding.startsWith(`${test}: `));
+
   const failed = Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === 'fail' ? [test] : []));
   const added = failed.filter((test) => !isKnown(test));
   const named = added.filter((test) => !isLoadError(test));
   if (named.length > 0) return named.toSorted().map((test) => ({ check, test }));
+
   const hasNewFindings = verdict.findings.some((finding) => same?.findings.includes(finding) !== true);
   if (failed.length > 0) return added.length > 0 || hasNewFindings ? [{ check, test: null }] : [];
   // No test is named. If the check failed before, only a higher count of failures is the reproduction's.
   const isWorse = (testCounts(verdict)?.failed ?? 0) > (same === undefined ? 0 : (testCounts(same)?.failed ?? 0));
-  return same === undefined || same.status === 'green' || isWorse || hasNewFindings ? [{ check, test: null }] : [];
+  const hadNoFailure = same === undefined || same.status === 'green';
+  return hadNoFailure || isWorse || hasNewFindings ? [{ check, test: null }] : [];
 }

@@ -26,14 +26,17 @@ export function requirementResults(
     const tests = Math.max(1, (isFailing ? failing : repaired).length);
     return [{ text: WHOLE_TASK, status: isFailing ? 'failing' : 'shown', tests }];
   }
+
   const all = [...failing, ...passing].map((name) => ({ name, words: words(name) }));
   return listed.map(({ text, tests, untestable = '' }): work.RequirementResult => {
     if (tests.length === 0) return { text, status: 'left', tests: 0, why: untestable };
     if (whole !== null) return { text, status: whole === 'passes' ? 'shown' : 'failing', tests: tests.length };
+
     const matches = tests.map((test) => findTests(test, all));
     const own = new Set(matches.flat());
     const failed = failing.filter((name) => own.has(name)).length;
     if (failed > 0) return { text, status: 'failing', tests: failed };
+
     const absent = tests.find((_, index) => matches[index]!.length === 0);
     if (absent !== undefined)
       return { text, status: 'left', tests: own.size, why: own.size === 0 ? NO_SUCH_TEST : `its test "${absent}" did not run` };

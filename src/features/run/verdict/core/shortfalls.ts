@@ -19,9 +19,11 @@ export function shortfallReasons(required: Required, { verifiedBy, evidence }: C
     const named = unmet === '' ? '' : `not met: ${unmet}; `;
     return [{ kind: 'reproduction', detail: `either the change or the reproduction is wrong; ${named}still failing: ${tests}` }];
   }
+
   const concerns = reproduction?.correction?.concerns ?? [];
   if (concerns.length > 0)
     return [{ kind: 'reproduction', detail: `the change passes only the corrected reproduction: ${concerns.join('; ')}` }];
+
   const missing = required === undefined ? [] : missingEvidence(required, verifiedBy, evidence);
   return missing.length === 0 ? [] : [{ kind: 'weak-evidence', detail: `not ${required}: ${missing.join('; ')}` }];
 }

@@ -56,6 +56,7 @@ export function stillFailing(
       ? (verdict.failing ?? [])
       : Object.keys(verdict.tests).filter((test) => verdict.tests![test] === 'fail')
     ).filter((test) => !isUnstable(verdict.check, test, flaky));
+
   const failingChecks = checks.filter(({ before }) => before.status === 'red');
   const details = failingChecks.flatMap(({ after }) => {
     const tests = failingTests(after).filter((test) => namesTest(taskText, testTitle(test)));
@@ -68,6 +69,7 @@ export function stillFailing(
       ...more,
     ];
   });
+
   const isRepaired = ({ before, after }: (typeof checks)[number]): boolean =>
     after.status === 'green' ||
     (testCounts(after)?.failed ?? 0) < (testCounts(before)?.failed ?? 0) ||
@@ -85,6 +87,7 @@ export function stillFailing(
       if (file !== undefined) details.push(`${after.check}: the tests in ${file} still fail, and the task names that file`);
       else if (REPAIRS_TESTS.test(task.title)) details.push(`${after.check} still fails, and no failing test was repaired`);
     }
+
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
 

@@ -77,12 +77,14 @@ function pairByKeys(earlier: readonly NamedTest[], later: readonly NamedTest[], 
       if (alike === undefined) waiting.set(key, [test]);
       else alike.push(test);
     }
+
     unpaired = unpaired.filter((test) => {
       const partner = waiting.get(matchKey(test))?.pop();
       if (partner !== undefined) partners.set(partner, test);
       return partner === undefined;
     });
   }
+
   return [
     ...earlier.map((test) => ({ before: test, after: partners.get(test) ?? null })),
     ...unpaired.map((test) => ({ before: null, after: test })),

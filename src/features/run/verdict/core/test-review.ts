@@ -49,6 +49,7 @@ export function lostTests(
       ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
       : [];
   }
+
   const reasons: work.ReviewReason[] = [];
   if (before.tests === null || after.tests === null) {
     const is = testCounts(after);
@@ -69,6 +70,7 @@ export function lostTests(
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
     return reasons;
   }
+
   // The state of each old test when its previous version ran on the new code.
   const rerun = statesIn(before, previous);
   // Where a failure stopped the base too, a random order or parallel workers decide which tests are reached.
@@ -100,6 +102,7 @@ export function previousFailures(
   sameSettings: boolean,
 ): string[] {
   if (previous === null || !hasEnded(before)) return [];
+
   const { check } = before;
   const flaky = new Set(unstable);
   const current = statesIn(before, after);
@@ -118,16 +121,19 @@ export function previousFailures(
       else if (passes) masked.push(old.name);
     } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) notRun.push(old.name);
   }
+
   const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
   const failing = [
     ...oneReason(broken, (names) => `${check}: the previous version of ${names} fails on the new code`),
     ...oneReason(masked, (names) => `${check}: ${names} ${onlyEdited}`),
   ];
   if (failing.length > 0) return failing;
+
   const isWorse = findRegressions([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
   if (isWorse) return [`${check}: its previous version fails on the new code`];
   if (before.tests !== null && previous.tests !== null)
     return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+
   // Without test names, compare the counts.
   const was = testCounts(before);
   const previousCounts = testCounts(previous);
@@ -170,6 +176,7 @@ export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstab
   const flaky = new Set(unstable);
   const { check } = now;
   if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
+
   const passing = pairVerdicts(old, now).flatMap(({ before, after }) =>
     after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
   );

@@ -71,6 +71,7 @@ export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>
   const { unusable } = currentTipBaseline(run);
   const gated = new Set<string>();
   if (unusable.length === 0 || run.spec.allow?.includes('unusable-check') === true) return gated;
+
   const needed = new Set<string>();
   // Go backwards, so that a task is visited before its dependencies.
   for (const { spec, state } of [...tasks].toReversed()) {

@@ -15,6 +15,7 @@ export async function goCollector({ root, directory, files }: CollectorInput): P
   const packages = [...new Set([...names.values()].map((name) => dirname(name)))].join(',');
   const profiles = join(directory, 'profiles');
   await mkdir(profiles);
+
   // A command that writes a profile of its own is left alone, and so is the choice of packages if it has one.
   const script = `if [ "$1" = test ]; then
   case " $* " in
@@ -24,6 +25,7 @@ export async function goCollector({ root, directory, files }: CollectorInput): P
   esac
 fi`;
   const shims = await shimPrograms(directory, ['go'], script);
+
   return {
     instrument: (command) => Promise.resolve(shims + command),
     async collect({ verdict: { status }, written }) {
@@ -32,6 +34,7 @@ fi`;
       for (const path of written)
         texts.push(...[(await readRegularFile(path)) ?? ''].filter((text) => text.startsWith('mode: ')));
       if (texts.length === 0) return new Map(files.map(({ path }) => [path, 'the checks left no profile of `go test`']));
+
       const blocks = texts.flatMap((text) => [...text.matchAll(BLOCK)]);
       let doubt: string | null = null;
       if (texts.includes('')) doubt = LOST_REPORT;
@@ -39,6 +42,7 @@ fi`;
       const caveat = (await testsStartPrograms(root))
         ? { caveat: 'Go does not record what runs in programs that the tests start' }
         : {};
+
       return new Map(
         files.map(({ path, text }) => {
           const own = blocks.filter(([, name]) => name === names.get(path));
@@ -75,6 +79,7 @@ function observe(text: string, blocks: readonly RegExpExecArray[], doubt: string
   // Columns count bytes, from 1.
   const offset = (line: number, column: number): number =>
     Buffer.from(source[line - 1] ?? '').toString('utf8', 0, column - 1).length;
+
   const executable = new Set<number>();
   const ran = new Set<number>();
   for (const block of blocks) {

@@ -28,6 +28,7 @@ async function withoutTypes(path: string, text: string): Promise<string> {
       node.isTypeOnly) ||
     (compiler.isFunctionLike(node) && !('body' in node && node.body !== undefined)) ||
     (compiler.canHaveModifiers(node) && node.modifiers?.some(({ kind }) => kind === compiler.SyntaxKind.DeclareKeyword) === true);
+
   let result = '';
   const visit = (node: ts.Node): void => {
     if (!isType(node)) compiler.forEachChild(node, visit);

@@ -101,16 +101,19 @@ async function runWithCoverage(
       const directory = await mkdtemp(join(scratch, 'c'));
       collectors.push(await create({ root, source: checkout.source, directory, check, files, mayEnableVitestCoverage }));
     }
+
     let { command } = check;
     for (const collector of collectors) command = await collector.instrument(command);
     const watches = [await watchReportFiles(root), await watchReportFiles(scratch)];
     const verdict = await runCheck({ ...check, command }, checkout, options);
     for (const collector of collectors) await collector.close?.();
     const reports = (await Promise.all(watches.map((written) => written()))).flat();
+
     // A report is the project's own view of its coverage, so it comes first.
     const observed: ReadonlyMap<string, Observation | string>[] = [await readReports(reports, root, check.directory, sources)];
     const output = { verdict, written: reports, reported: new Set(observed[0]!.keys()) };
     for (const collector of collectors) observed.push(await collector.collect(output));
+
     const recording: Recording[number][] = [];
     for (const { path, text } of sources) {
       const found = observed.flatMap((byPath) => byPath.get(path) ?? []);
@@ -156,6 +159,7 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
   const testFiles = new Map<string, ReadonlySet<string>>();
   const unloaded = new Set<string>();
   const recordings = verdicts.map(({ coverage }) => new Map((coverage?.recorded ?? []) as Recording));
+
   for (const [path, changed] of lines) {
     const { seen, doubt, reason } = gather(path, verdicts, recordings);
     const loaded = seen.filter(({ ran }) => ran.length > 0);
@@ -170,6 +174,7 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
       unmeasured.set(path, doubt ?? reason ?? missingReport(extname(path)));
       continue;
     }
+
     files.set(path, { executable: doubt === null ? executable : ran, ran });
     const caveat = seen.find((each) => each.caveat !== undefined)?.caveat;
     if (caveat !== undefined && !hasAllRun) caveats.set(path, caveat);
@@ -202,6 +207,7 @@ function gather(
     doubt ??= unfinishedReason(verdict) ?? (typeof found === 'object' ? found.doubt : null);
     if (typeof found === 'string') reason ??= found;
   }
+
   const isHeld = verdicts.some(({ spec }) => isWithin(path, spec.directory));
   return { seen, doubt, reason: isHeld ? reason : 'it is outside the directories of the test checks' };
 }

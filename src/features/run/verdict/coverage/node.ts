@@ -100,6 +100,7 @@ class NodeCollector implements Collector {
     await this.#processes.read();
     await this.#runners.read();
     for (const pid of this.#runners.pids) this.#processes.markReported(pid);
+
     const hasReport = written.some((path) => path.startsWith(`${this.#input.directory}/report-`));
     const observed = new Map<string, Observation | string>();
     for (const target of this.#targets.values()) {
@@ -123,6 +124,7 @@ class NodeCollector implements Collector {
         return 'the tests ran no file of the project in Node';
     }
     if (target.present === null && obstacle !== null) return { executable: new Set(), ran: new Set(), doubt: obstacle };
+
     const executable = target.present ?? new Set(target.offsets.keys());
     const tests = target.ranIn.map((testFile) => this.#inCheckout(testFile() ?? ''));
     const isAttributed = tests.every((path): path is string => path !== null && isTestFile(path));
@@ -155,6 +157,7 @@ class NodeCollector implements Collector {
       const absolute = toPath(script.url);
       this.#hasIndirectRunner ||= INDIRECT_RUNNER.test(absolute);
       const path = this.#inCheckout(absolute);
+
       const map = report['source-map-cache']?.[script.url];
       const mapped = map === undefined ? [] : this.#addMapped(script, map, testFile);
       const target = this.#targets.get(absolute);
@@ -163,6 +166,7 @@ class NodeCollector implements Collector {
         if (shift === null) target.isTransformed = true;
         else record(target, target.offsets, (offset) => wasExecuted(script, offset + shift), testFile);
       }
+
       if (absolute.includes('/node_modules/')) continue;
       if (path === null) this.#hasLoadedUserTree ||= this.#isInUserTree(absolute);
       else if (!map?.data) this.#unmapped.add(path);

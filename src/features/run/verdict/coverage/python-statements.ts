@@ -19,6 +19,7 @@ export function pythonStatements(source: string): PythonStatement[] {
   let depth = 0;
   let shape = '';
   let lines = new Set<number>();
+
   for (const [token, tripleQuote, quote] of `${source}\n`.matchAll(TOKEN)) {
     const start = line;
     line += token.split('\n').length - 1;
@@ -29,6 +30,7 @@ export function pythonStatements(source: string): PythonStatement[] {
       shape = '';
       lines = new Set();
     }
+
     if (/^[#\\\n]/.test(token)) continue;
     if (shape === '') first = start;
     shape += (tripleQuote ?? quote) === undefined ? token : '"';

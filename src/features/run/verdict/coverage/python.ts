@@ -22,6 +22,7 @@ export async function pythonCollector({ root, directory, files }: CollectorInput
   const constants = Object.entries(settings).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
   const preload = await preloadInPython(directory, constants.join('') + TRACER, VERSIONED_PROGRAMS);
   await writeFile(log, '');
+
   // Rewriting the check's own PYTHONPATH keeps the hook for programs that are not on PATH.
   const needsNoQuotes = /^[\w./-]+$/.test(hook);
   return {
@@ -48,6 +49,7 @@ function observe(text: string, index: string, events: readonly (readonly string[
     return happened('displaced') ? DISPLACED : 'the tests ran no Python file of the project that could be traced';
   const compiled = values('code').map((lines) => new Set(lines.split(',').map(Number)));
   if (compiled.length === 0) return 'Python could not compile it';
+
   const traced = new Set(values('ran').map(Number));
   const executable = new Set<number>();
   const ran = new Set<number>();
@@ -59,6 +61,7 @@ function observe(text: string, index: string, events: readonly (readonly string[
       if (hasRun) ran.add(line);
     }
   }
+
   let doubt: string | null = null;
   if (happened('displaced')) doubt = DISPLACED;
   else if (happened('isolated')) doubt = 'the tests started a Python that the hook could not reach';

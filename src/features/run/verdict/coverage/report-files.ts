@@ -43,6 +43,7 @@ export async function readReports(
   const wanted = new Set(found.keys());
   const listed = new Set<string>();
   let doubt: string | null = null;
+
   for (const report of reports) {
     const text = await readRegularFile(report);
     const reported = text === null ? null : parseReport(text);
@@ -59,6 +60,7 @@ export async function readReports(
       }
     }
   }
+
   return new Map(
     files.flatMap(({ path, text }) => {
       const { executable, ran } = found.get(join(root, path))!;

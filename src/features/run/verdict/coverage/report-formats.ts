@@ -51,6 +51,7 @@ function parseXml(xml: string): ReportedFile[] {
   const bases: string[] = [];
   let isInSource = false;
   let javaPackage = '';
+
   const parser = new SaxesParser();
   parser.on('opentag', ({ name: tag, attributes }) => {
     const { name = '', filename, path } = attributes;
@@ -69,6 +70,7 @@ function parseXml(xml: string): ReportedFile[] {
   parser.on('text', (text) => {
     if (isInSource && text.trim() !== '') bases.push(text.trim());
   });
+
   parser.write(xml).close();
   return files;
 }

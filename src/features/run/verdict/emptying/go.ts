@@ -21,6 +21,7 @@ export function goFunctions(source: string): SourceFunction[] {
     const open = resultsStart === 0 ? -1 : bodyStart(code, resultsStart);
     const close = open < 0 ? -1 : closingBracket(code, open);
     if (close < 0) continue;
+
     loadTimeCode += code.slice(previousEnd, name === 'init' ? close : match.index);
     previousEnd = close;
     found.push({
@@ -34,6 +35,7 @@ export function goFunctions(source: string): SourceFunction[] {
       ],
     });
   }
+
   // A function that `init` or a package-level initializer calls gets no edits, because the package needs it to load. The key of a
   // plain function, as opposed to a method, starts with a dot.
   const calledOnLoad = new Set(['init', ...((loadTimeCode + code.slice(previousEnd)).match(/(?<![\w.])\w+(?=\()/g) ?? [])]);
@@ -52,7 +54,8 @@ function bodyStart(code: string, from: number): number {
 /** Names the function's results `_`, so that a bare `return` gives the zero value of each type. */
 function namedResults(text: string, start: number, end: number): Edit[] {
   const written = text.slice(start, end).trim();
-  const types = written.startsWith('(') ? splitTypes(written.slice(1, -1)) : written === '' ? [] : [written];
+  if (written === '') return [];
+  const types = written.startsWith('(') ? splitTypes(written.slice(1, -1)) : [written];
   if (types.length === 0 || types.some((type) => /^(?!(?:chan|func|interface|struct|map)\b)\w+\s+\S/.test(type))) return [];
   return [{ start, end, text: ` (${types.map((type) => `_ ${type}`).join(', ')}) ` }];
 }

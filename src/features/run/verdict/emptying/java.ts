@@ -23,14 +23,17 @@ export function javaFunctions(source: string): SourceFunction[] {
   const body = /\s*(?:throws\s[^{;]*)?\{/y;
   let codeOutsideMethods = '';
   let previousEnd = 0;
+
   for (let match = header.exec(code); match !== null; match = header.exec(code)) {
     const [, type = '', name = ''] = match;
     const end = closingBracket(code, header.lastIndex - 1);
     body.lastIndex = end + 1;
-    if (end < 0 || NOT_A_TYPE.test(type) || STATEMENT.test(name) || !body.test(code)) continue;
+    const cannotBeMethod = end < 0 || NOT_A_TYPE.test(type) || STATEMENT.test(name);
+    if (cannotBeMethod || !body.test(code)) continue;
     const close = closingBracket(code, body.lastIndex - 1);
     // Skip generic constructors, whose closing `>` looks like the end of a return type.
     if (close < 0 || (/^[A-Z]/.test(name) && code.includes(`class ${name}`))) continue;
+
     const parameters = code.slice(header.lastIndex, end);
     const types = splitTypes(parameters).map((parameter) => parameter.replaceAll(/\bfinal\b|[\w$]+$|\s/g, ''));
     const value = EMPTY_VALUES.find(([pattern]) => pattern.test(type))?.[1] ?? ' null';
@@ -50,6 +53,7 @@ export function javaFunctions(source: string): SourceFunction[] {
     codeOutsideMethods += code.slice(previousEnd, match.index);
     header.lastIndex = previousEnd = close;
   }
+
   // A method that a static initializer calls gets no edits, because the class needs it to load.
   const initializers = (codeOutsideMethods + code.slice(previousEnd)).match(/\bstatic\b(?:\s*\{[^}]*|[^;{}()=]*=[^;]*)/g) ?? [];
   const calledOnLoad = new Set(initializers.join(';').match(/(?<![\w$.])[\w$]+(?=\()/g));

@@ -25,6 +25,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
   const found: { node: Callable; name: string; key: string }[] = [];
   // Functions that top-level code calls. They get no edits, because the module needs them to load.
   const calledOnLoad = new Set<string>();
+
   const visit = (node: ts.Node, owner: string): void => {
     const name = isCallable(node) ? functionName(node) : null;
     if (name !== null) found.push({ node: node as Callable, name, key: `${owner}.${name}` });
@@ -34,6 +35,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
     ts.forEachChild(node, (child) => visit(child, scope === undefined ? owner : `${owner}.${scope}`));
   };
   visit(file, '');
+
   const emptyValue = /\.[cm]?tsx?$/.test(path) ? 'undefined as never' : 'undefined';
   return found.map(({ node, name, key }) => ({
     name,

@@ -35,6 +35,7 @@ export async function emptyNewFunctions(changes: readonly SourceChange[]): Promi
     const reader = await functionFinder(path);
     if (reader !== null) parsedFiles.push({ path, after, old: reader(before, path), now: reader(after, path) });
   }
+
   // A function that was moved or renamed is not new code.
   const oldBodies = new Set(parsedFiles.flatMap(({ old }) => old.map(({ body }) => compact(body))));
   const added = parsedFiles.map(({ path, after, old, now }) => {
@@ -43,6 +44,7 @@ export async function emptyNewFunctions(changes: readonly SourceChange[]): Promi
     const targets = functions.filter((each) => each.edits.length > 0 && !isTrivial(each) && !oldBodies.has(compact(each.body)));
     return { path, after, functions, targets };
   });
+
   const all = added.flatMap(({ targets }) => targets);
   // A panic fails any test that calls the function, so it proves less than an empty value. It is used only if no function can
   // return an empty value. Otherwise functions without one are left unchanged.
@@ -92,6 +94,7 @@ function isTrivial({ body, parameters }: SourceFunction): boolean {
     .replaceAll(/^[ \t]*(?:(?:let )?_ =|void|del) [\w, ]+;?/gm, '')
     .trim();
   if (ONLY_THROWS.test(statements)) return true;
+
   // The identifiers in the body, without field labels and `CONSTANT_WORDS`.
   const words = (statements.replaceAll(/[\w$]+:(?!:)/g, '').match(/(?<![\w$])[\p{L}_$][\p{L}\w$]*/gu) ?? []).filter(
     (word) => !CONSTANT_WORDS.has(word),

@@ -23,6 +23,7 @@ export function pythonFunctions(source: string): SourceFunction[] {
   const classes: { name: string; indent: string }[] = [];
   // The functions that are called at module or class level. They get no edit, because the module needs them to load.
   const calledOnLoad = new Set<string>();
+
   for (let at = 0; at < statements.length; at += 1) {
     const { start, end, indent } = statements[at]!;
     const line = code.slice(start, end);
@@ -33,6 +34,7 @@ export function pythonFunctions(source: string): SourceFunction[] {
     // Skip over the body of a function or of an `if __name__` block, since neither runs on import.
     if (isMain || (name !== undefined && isClass === undefined))
       while ((statements[at + 1]?.indent.length ?? 0) > indent.length) at += 1;
+
     if (name === undefined) for (const use of line.matchAll(/^@(\w+)|\b(\w+)\(/g)) calledOnLoad.add(use[1] ?? use[2]!);
     else if (isClass !== undefined) classes.push({ name, indent });
     else {
@@ -52,6 +54,7 @@ export function pythonFunctions(source: string): SourceFunction[] {
       });
     }
   }
+
   return found.map((each) => (calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }
 

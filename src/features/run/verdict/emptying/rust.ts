@@ -25,17 +25,20 @@ export function rustFunctions(source: string): SourceFunction[] {
   const item = /^[ \t]*(?:unsafe )?impl\b([^{;]*)\{|\b(const\s+(?:unsafe\s+)?)?fn\s+(\w+)/gm;
   // The most recent `impl` block, and the offset at which it ends.
   let owner = { name: '', end: 0 };
+
   for (let match = item.exec(code); match !== null; match = item.exec(code)) {
     const [, implemented, isConst, name = ''] = match;
     if (implemented !== undefined) {
       owner = { name: implemented.replaceAll(/\s+/g, ''), end: closingBracket(code, item.lastIndex - 1) };
       continue;
     }
+
     const signature = signatureAt(code, item.lastIndex);
     const close = signature === null ? -1 : closingBracket(code, signature.open);
     if (signature === null || close < 0) continue;
     item.lastIndex = close;
     if (!withoutTests.includes(source.slice(match.index, close))) continue;
+
     const { open, parameters, returns } = signature;
     const value = emptyValue(returns);
     const guard = `if true { ${value === null ? 'panic!()' : `return ${value}`}; }`;
@@ -70,6 +73,7 @@ function signatureAt(code: string, from: number): { open: number; parameters: st
         returns: returns.replaceAll(/\s+/g, ' ').trim(),
       };
     }
+
     if (char === '<') angles += 1;
     else if (char === '>' && code[at - 1] !== '-') angles -= 1;
     else if ('([{'.includes(char)) {
@@ -86,7 +90,8 @@ function emptyValue(type: string): string | null {
   if (type === '') return '';
   const result = /^(?:\w+::)*Result(?:<(.*)>)?$/.exec(type);
   if (result === null) return hasDefault(type) ? 'Default::default()' : null;
-  const inner = result[1] === undefined ? (type.endsWith('fmt::Result') ? '()' : '?') : (splitTypes(result[1])[0] ?? '?');
+  const impliedType = type.endsWith('fmt::Result') ? '()' : '?';
+  const inner = result[1] === undefined ? impliedType : (splitTypes(result[1])[0] ?? '?');
   return hasDefault(inner) ? 'Ok(Default::default())' : null;
 }
 

@@ -41,6 +41,7 @@ export async function runOnEmptiedCode({ specs, tests, tree, run }: EmptiedTrial
     for (const [check, verdict] of (await run(emptied, trialSpecs, wanted)) ?? []) verdicts.set(check, verdict);
     wanted = [...verdicts.values()].flatMap((verdict) => (verdict.status === 'red' && hasStopped(verdict) ? verdict.check : []));
   }
+
   const notes = [...verdicts.values()]
     .filter(hasStopped)
     .map(({ check, cause }) => [

@@ -29,6 +29,7 @@ export async function describeCorrection(
   // A runner that names no tests does not show what another command leaves out.
   const isCommandChanged = original.command !== corrected.command;
   if (isCommandChanged && !(await namesTests(blobs, original))) concerns.push('it changes the command that runs the tests');
+
   const commands = isCommandChanged ? ['command', `- ${original.command ?? ''}`, `+ ${corrected.command ?? ''}`] : [];
   const diff = [...changedLines(before, after), ...commands].join('\n');
   return {

@@ -22,6 +22,7 @@ export function withReproduction(
     const composed = await compose(payload, io);
     const { reproduction, supersedes } = payload;
     if (!composed.ok || (reproduction ?? supersedes) === undefined) return composed;
+
     const options = await runtimeGit(io, places, payload);
     const site = { io, options, trees: await TreeEditor.open(io, places, payload) };
     if (reproduction === undefined) {
@@ -32,6 +33,7 @@ export function withReproduction(
     const { tests, screening } = reproduction;
     const superseded = supersedes && { tests: supersedes, before: payload.onto };
     const { tree, renamed } = await addReproduction(site, composed.tree, tests, superseded);
+
     const output = {
       ...screening,
       repository: payload.repository,
@@ -41,6 +43,7 @@ export function withReproduction(
     };
     const { review: found = [] } = await screenOutput(pure, output, options, io);
     const review = found.filter(({ kind }) => supersedes === undefined || !EXPECTED_IN_REVISION.has(kind));
+
     const committed = await commitTree(io, places, payload, tree);
     return committed.ok
       ? { ...composed, ...committed, addedTests: { review, ...(renamed.length > 0 && { renamed }) } }
@@ -53,6 +56,7 @@ export function findingOmittedTests(check: Check): Check {
   return async (payload, io) => {
     const result = await check(payload, io);
     if (payload.addedTests === undefined || result.violations.length > 0) return result;
+
     const testsIn = async (blob: work.CheckResult['blob']): Promise<string[]> =>
       (await readVerdicts(io.blobs, blob)).flatMap(({ tests }) => Object.keys(tests ?? {}));
     const known = new Set(await testsIn(payload.baseline));

@@ -17,17 +17,20 @@ export const NO_MANIFEST: Manifest = { command: null, expect: null, nothing: nul
 /** Returns the manifest, or what is wrong with it. */
 export function parseManifest(content: Buffer | null): Manifest | string {
   if (content === null) return NO_MANIFEST;
+
   let parsed: Partial<Record<keyof Manifest, unknown>> | null;
   try {
     parsed = JSON.parse(content.toString('utf8').replace(/^\uFEFF/, '')) as typeof parsed;
   } catch {
     return `${REPRODUCTION_MANIFEST} is not valid JSON`;
   }
+
   const { command = null, expect = null, nothing = null, requirements: listed = null } = parsed ?? {};
   if (!isTextOrNull(command, COMMAND_CHARS_MAX) || !isTextOrNull(expect) || !isTextOrNull(nothing))
     return `in ${REPRODUCTION_MANIFEST}, "command" must be text of at most ${COMMAND_CHARS_MAX} characters, and "expect" and "nothing" of at most ${TEXT_CHARS_MAX}`;
   const requirements = parseRequirements(listed ?? []);
   if (typeof requirements === 'string') return `in ${REPRODUCTION_MANIFEST}, ${requirements}`;
+
   return {
     command: command?.trim() || null,
     expect: expect?.trim() || null,
@@ -38,6 +41,7 @@ export function parseManifest(content: Buffer | null): Manifest | string {
 
 function parseRequirements(listed: unknown): work.Requirement[] | string {
   if (!Array.isArray(listed)) return '"requirements" must be a list';
+
   const requirements: work.Requirement[] = [];
   for (const [index, item] of (listed as (Partial<Record<keyof work.Requirement, unknown>> | null)[]).entries()) {
     const tests = item?.tests ?? [];
@@ -48,6 +52,7 @@ function parseRequirements(listed: unknown): work.Requirement[] | string {
     else if (isFilled(item.untestable)) requirements.push({ text: item.text, tests: [], untestable: item.untestable });
     else return `${name} needs "tests", or else "untestable" with the reason in at most ${TEXT_CHARS_MAX} characters`;
   }
+
   return JSON.stringify(requirements).length > REQUIREMENTS_CHARS_MAX
     ? `"requirements" has more than ${REQUIREMENTS_CHARS_MAX} characters: shorten the texts, or name a group of tests instead of each`
     : requirements;

@@ -42,6 +42,7 @@ export async function addReproduction(
     edits.set(placed.path, await store(site, content, file.mode));
     if (name !== undefined) renamed.push(name);
   }
+
   const rest = superseded === undefined ? tree : await removeReproduction(site, tree, superseded.tests);
   return { tree: await site.trees.edited(rest, edits), renamed };
 }

@@ -19,6 +19,7 @@ export async function rerunReproduction(
 ): Promise<Tried> {
   const unusable = (missing: string): Tried => ({ result: missingResult({ ...kept, missing }), files: [], verdicts: [] });
   if ('missing' in kept) return unusable(kept.missing);
+
   const { io, target } = site;
   const objects = { io, options: await runtimeGit(io, site.checks.options.places, target) };
   const stored: ReproductionFile[] = [];
@@ -34,21 +35,25 @@ export async function rerunReproduction(
     stored.push({ ...file, content });
     committed.push({ ...file, content: current });
   }
+
   const onBase = { ...site, probe: undefined, target: { ...target, tree: baseTree } };
   const validate = async (files: readonly ReproductionFile[]): ReturnType<typeof validateReproduction> =>
     validateReproduction(onBase, { ...kept, ...(await storeReproductionFiles(io.blobs, files)) }, null);
   const original = await validate(stored);
   if (!original.ok) return unusable(original.why.split('\n')[0]!);
+
   const tried = await tryReproduction(site, original.reproduction, baseTree);
   if (tried.result.status !== 'passes') return tried;
   if (kept.leftOutBecause !== '') return { ...tried, result: { ...tried.result, detail: kept.leftOutBecause } };
   if (cut !== undefined) return unusable(`its tests in ${cut} were edited or removed`);
+
   const edited = committed.find(({ content }, at) => !content.equals(stored[at]!.content));
   if (edited !== undefined) {
     const current = await validate(committed);
     if (!current.ok || !(await failsAsBefore(site, original.reproduction, current.reproduction)))
       return unusable(`its tests in ${edited.path} were weakened, and no longer fail without the change`);
   }
+
   const { notRunByChecks, renamed } = kept;
   const { paths } = asCommitted(tried.result, renamed);
   return { ...tried, result: { ...tried.result, paths, ...(renamed && { renamed }), ...(notRunByChecks && { notRunByChecks }) } };

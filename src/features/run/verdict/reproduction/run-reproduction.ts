@@ -62,12 +62,14 @@ export async function validateReproduction(
     ok: false,
     why: [why, outputTail(verdicts)].filter((part) => part !== '').join('\n\n'),
   });
+
   const files = await readReproductionFiles(site.io.blobs, reproduction);
   const [first = [], second = []] = await runInPrivateCheckout(site, reproduction, files, 2);
   if (first.length === 0) return refuse('no check runs tests, and no command was given for them');
   // A missing module makes a check `unavailable`. That may be the very module that the task asks for.
   const stuck = first.find(({ status, exitCode }) => status === 'timed-out' || exitCode === null || exitCode >= 126);
   if (stuck !== undefined) return refuse(`${stuck.check} did not run: ${stuck.cause}`, [stuck]);
+
   const failures = failuresWithoutChange(toRun(site, first));
   if (failures.length === 0) return refuse('none of its tests fails without the change');
   const repeated = failuresWithoutChange(toRun(site, second));
@@ -75,6 +77,7 @@ export async function validateReproduction(
   const failed = first.filter(({ check }) => failures.some((failure) => failure.check === check));
   if (expect !== null && !(await readOutput(site.io, failed)).includes(expect))
     return refuse(`its failures do not show the expected text "${expect}"`, failed);
+
   const failsAt = { tree: site.target.tree, verdicts: await site.io.blobs.put(JSON.stringify(first)) };
   return { ok: true, reproduction: { ...reproduction, failsAt } };
 }
@@ -117,6 +120,7 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
     const added = failure.test === null && now !== undefined ? testsInState(now, 'pass').filter((test) => !known.has(test)) : [];
     return added.length > 0 ? added.map((test) => displayName({ ...failure, test })) : [displayName(failure)];
   });
+
   const result: work.ReproductionResult = {
     status: failing.length === 0 ? 'passes' : 'fails',
     author,
@@ -166,11 +170,13 @@ function runInPrivateCheckout(
   // A build step of the repository may have to run before the reproduction's own command.
   const specs = own === null ? shared : [...shared.filter(({ kind }) => kind === 'build'), own];
   const wants = (spec: work.CheckSpec): boolean => (own === null ? spec.kind === 'tests' : spec === own);
+
   return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true }, io, async (checkout) => {
     await writeReproductionFiles(checkout.directory, files);
     // The tests run under the names that their command knows. A committed copy would declare them a second time.
     for (const { from, path } of renamed)
       if (files.some((file) => file.path === from)) await rm(join(checkout.directory, path), { force: true, recursive: true });
+
     const runs: VerdictWithSpec[][] = [];
     do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
     while (runs.length < times && again(runs.at(-1)!));

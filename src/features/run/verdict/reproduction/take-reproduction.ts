@@ -38,11 +38,13 @@ export async function takeReproduction(
 ): Promise<work.TakeResult | null> {
   const attemptDir = dirname(payload.workspace);
   if (!existsSync(attemptDir) || readAttemptFence(attemptDir) > payload.fence) return null;
+
   withdrawCheckout(payload.workspace);
   const privateGit = join(attemptDir, 'reproduction.git');
   makeGitDirectory(privateGit, await repositoryAt(io, payload.repository), { head: payload.base, bare: true });
   const options = { ...(await runtimeGit(io, places, payload)), objects: join(privateGit, 'objects') };
   const baseTree = (await readCommit(io, payload.base, options)).tree;
+
   const exists = (path: string): boolean => existsSync(join(payload.workspace, path));
   const collect = { ...payload, baseTree, objects: options.objects };
   const withManifest = await collectTree(io, places, { ...collect, takes: (path) => path === REPRODUCTION_MANIFEST });
@@ -57,6 +59,7 @@ export async function takeReproduction(
     folders: changedFolders(files),
     patch: await io.blobs.put(diff ?? ''),
   };
+
   const author = payload.reproductionBy!;
   const isValid = typeof manifest !== 'string';
   const { nothing, ...described } = isValid ? manifest : NO_MANIFEST;
@@ -66,6 +69,7 @@ export async function takeReproduction(
     const missing = `there is nothing to reproduce: ${nothing ?? 'no test is possible'}`;
     return { ...taken, violations: [], noReproduction: { author, missing, ...(requirements && { requirements }) } };
   }
+
   if (files.length === 0) {
     const others = tests.left.filter((path) => path !== REPRODUCTION_MANIFEST);
     const detail = `${others[0]} is not a test file: put the tests in a test folder, or in a file with "test" in its name`;
@@ -78,6 +82,7 @@ export async function takeReproduction(
     const detail = `a reproduction may have at most ${FILES_MAX} files and ${BYTES_MAX / 1024 / 1024} MiB`;
     return { ...taken, violations: [{ rule: 'too-large', detail }] };
   }
+
   const stored = await storeReproductionFiles(io.blobs, await readFiles(io, options, tests.tree, files));
   return {
     ...taken,
@@ -114,9 +119,11 @@ export async function vetReproduction(checks: Checks, payload: work.VetPayload, 
   const result = { closed: [], more: 0, testFiles: payload.paths.length, durationMs: Math.round(performance.now() - started) };
   if (!validated.ok)
     return { ...result, violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }], failure: validated.why };
+
   const { corrects } = payload;
   const passed = { ...result, violations: [], failure: '' };
   if (corrects === undefined) return { ...passed, reproduction: validated.reproduction };
+
   // The list stays as it was written before any change was seen.
   const { requirements: _edited, ...corrected } = validated.reproduction;
   const { requirements } = corrects.original;

@@ -66,13 +66,13 @@ export async function readChangedSources(
   const notReverted: string[] = [];
   const read = { chars: 0, editedLines: 0, hunks: 0 };
   for (const [at, { path, before, after, renamedFrom }] of products.entries()) {
-    if (
+    const isOverLimit =
       at >= READ_MAX.files ||
       read.chars > READ_MAX.chars ||
       read.editedLines > READ_MAX.editedLines ||
-      read.hunks > READ_MAX.hunks
-    )
-      return { files, tests, notReverted, isPartial: true };
+      read.hunks > READ_MAX.hunks;
+    if (isOverLimit) return { files, tests, notReverted, isPartial: true };
+
     await setImmediate();
     const old = renamedFrom ?? before;
     const file = { path, before: trees.text(old), after: trees.text(after) };
@@ -87,6 +87,7 @@ export async function readChangedSources(
     if (renamedFrom !== undefined) notReverted.push(`the rename to ${path} cannot be reverted`);
     else if (old !== null && after !== null && old.mode !== after.mode)
       notReverted.push(`the mode of ${path} cannot be reverted`);
+
     const edits = findEdits(file);
     const source = findHunks(file, edits);
     if (source.hunks.length > 0) files.push(source);
@@ -121,6 +122,7 @@ export function findEdits({ before, after }: FileTexts): Edit[] {
   const lines = splitLines(after);
   const parts = before === null || after === null ? undefined : diffArrays(oldLines, lines, { maxEditLength: EDIT_LENGTH_MAX });
   if (parts === undefined) return [{ oldStart: 0, oldEnd: oldLines.length, start: 0, end: lines.length }];
+
   const edits: Edit[] = [];
   let oldEnd = 0;
   let end = 0;

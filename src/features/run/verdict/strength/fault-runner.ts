@@ -87,6 +87,7 @@ export class FaultRunner {
       likely,
     );
     if (stages.length === 0) return untried(NO_CHECK);
+
     for (const stage of stages) {
       if (passed.has(stage.check)) continue;
       // A narrowed command must first pass without a fault.
@@ -133,6 +134,7 @@ export class FaultRunner {
       const isNormal = (await this.#runUnmodified(stage)) && stage.durationMs * 2 < limitMs;
       return isNormal ? { result: 'caught' } : untried('the duration of the tests varies too much');
     }
+
     const { result, output } = await judgeRun(this.#io, stage.normal!, verdict, this.#suite.unstable);
     if (result === null)
       return untried(`${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`);
@@ -152,6 +154,7 @@ export class FaultRunner {
         ? verdict.status !== 'green'
         : (await judgeRun(this.#io, stage.normal, verdict, this.#suite.unstable)).result !== 'survived');
     if ('result' in verdict || stage.isBroken) return false;
+
     stage.unconfirmed = [];
     stage.normal ??= verdict;
     stage.durationMs = verdict.durationMs;
@@ -175,6 +178,7 @@ export class FaultRunner {
       }
       this.#builtFor = edits;
     }
+
     const spec = { ...stage.check.spec, command: stage.command, timeout: hangLimit(stage) };
     return (await this.#checkout.run([spec]))[0]!;
   }
@@ -191,6 +195,7 @@ export class FaultRunner {
         whole: this.#stage(check, mayStop ? stopAtFirstFailure(check.spec.command) : check.spec.command, true),
       };
     });
+
     // Keep the order of the checks if one may build something for the next.
     if (tests.slice(0, -1).some(({ spec }) => mayBuild(spec.command)))
       return pairs.flatMap((pair) => [...pair.narrowed, pair.whole]);

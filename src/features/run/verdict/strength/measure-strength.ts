@@ -72,6 +72,7 @@ class Measurement {
   async run(parent: string): Promise<work.TestStrength> {
     if (this.#change.files.length === 0 || this.#suite.tests.length === 0) return this.#summarize(NO_TESTS);
     if (!this.#isFull) return this.#summarize(NEEDS_FULL);
+
     const { hunks, mutants } = this.#faults;
     const { files, caveats, unloaded } = this.#coverage;
     markUnreached(this.#faults, new Map([...files].filter(([path]) => !caveats.has(path))));
@@ -85,11 +86,13 @@ class Measurement {
     const key = await this.#cacheKey(parent);
     const cached = checks.readsCache ? await cache.get(key) : null;
     if (cached !== null) return JSON.parse(cached) as work.TestStrength;
+
     try {
       await this.#tryFaults(unloaded);
     } catch (error) {
       return this.#summarize(failureReason(error, this.#runs));
     }
+
     const left = this.#suite.tests.filter(({ spec }) => paths.some((path) => !isWithin(path, spec.directory)));
     const otherChecks = left.slice(0, CHECKS_NAMED).map(({ check }) => check);
     const strength = { ...this.#summarize(OUT_OF_TIME), ...(otherChecks.length === 0 ? {} : { otherChecks }) };
@@ -118,6 +121,7 @@ class Measurement {
     const specs = [...this.#suite.builds, ...this.#suite.tests].map(({ spec }) => spec);
     const needed = await withPrerequisites(specs, ({ kind }) => kind === 'tests', accepted.payload, io);
     const builds = this.#suite.builds.filter(({ spec }) => needed.includes(spec));
+
     const reached = await checks.withEditableCheckout(accepted.payload, options, limited, async (checkout) => {
       const files = this.#reproduction?.files ?? [];
       await writeReproductionFiles(checkout.directory, files);
@@ -126,6 +130,7 @@ class Measurement {
       const likely = (path: string): string[] => [...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])])];
       return tryFaults(this.#faults, runner, likely, doubted);
     });
+
     const { files, unmeasured } = this.#coverage;
     this.#coverage = {
       ...this.#coverage,
@@ -144,6 +149,7 @@ class Measurement {
       faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? untried(why) }));
     const reasons = (faults: readonly { outcome: FaultOutcome }[]): string[] =>
       faults.flatMap(({ outcome }) => (outcome.result === null ? [outcome.why] : []));
+
     const hunks = withOutcomes(this.#faults.hunks);
     const mutants = withOutcomes(this.#faults.mutants);
     const { unmeasured, caveats } = this.#coverage;
@@ -153,6 +159,7 @@ class Measurement {
       hasMutationOperators(path) || !this.#isFull ? [] : `${extension(path)} files cannot be mutated`,
     );
     const hasLines = unmeasured.size === 0 || unmeasured.size < lines.size;
+
     return {
       ...(hasLines ? { lines: summarizeLines(files, this.#coverage.files) } : {}),
       hunks: summarizeTrials(hunks),
@@ -178,6 +185,7 @@ function selectSuite(runs: TrialRuns, reproduction: PassingReproduction | null):
       canNotice(verdict, unstable) &&
       all.findIndex(({ spec }) => spec.command === verdict.spec.command && spec.directory === verdict.spec.directory) === at,
   );
+
   const lastTest = checks.findLastIndex(({ spec }) => spec.kind === 'tests');
   const builds = checks.filter(
     ({ spec, status }, at) =>

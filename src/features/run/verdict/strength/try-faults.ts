@@ -60,6 +60,7 @@ export async function tryFaults(
     const tests = new Set(files.flatMap(({ path }) => likely(path)));
     return runner.try(edits, [...tests], new Set(files.flatMap((file) => [...changedImportNames(file)])));
   };
+
   for (const fault of hunks) {
     if (fault.outcome !== null && !unloaded.has(fault.file.path)) continue;
     if (runner.isOutOfTime) break;
@@ -87,6 +88,7 @@ export async function tryFaults(
     if (isOpen(fault))
       outcomes.set(fault, await runner.try([{ file, text: applyMutant(file.after!, mutant) }], likely(file.path)));
   }
+
   const replaced = await runner.findVoidOutcomes();
   for (const [fault, outcome] of outcomes) if (isOpen(fault)) fault.outcome = replaced.get(outcome) ?? outcome;
   return reached;

@@ -133,6 +133,7 @@ class Tracer {
       this.isComplete = false;
       return;
     }
+
     this.#depth++;
     let workingDirectory = directory;
     for (const { words, isExamined } of simpleCommands(text)) {
@@ -195,6 +196,7 @@ class Tracer {
       if (FILE_OPTION.test(option)) yield* this.#recordFile(this.#resolve(value, bases), workingDirectory);
       for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(workingDirectory, file));
     }
+
     const start = words.findIndex((word) => !PREFIX.test(word));
     if (start < 0) return;
     const [first = '', ...rest] = words.slice(start);
@@ -204,13 +206,15 @@ class Tracer {
     if (first.includes('/')) yield* this.#recordFile(this.#resolve(first, bases), workingDirectory);
     if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], workingDirectory);
     if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, workingDirectory);
+
     // The position of `-c` in `sh -c COMMAND`, or -1.
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
     if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
     else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
       // These forms run no script: `node --check`, `sh -n`, and every `go` command but `go run`.
-      if (rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n'))
-        return;
+      const runsNoScript =
+        rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n');
+      if (runsNoScript) return;
       // `node --run NAME` runs a package script.
       if (rest[0] === '--run') return yield* this.#packageRunner(rest, workingDirectory);
       const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
@@ -231,7 +235,9 @@ class Tracer {
    */
   *#packageRunner(words: readonly string[], workingDirectory: string): Trace<void> {
     const own = this.#nearestManifest(workingDirectory);
-    const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : own === null ? [] : [own];
+    const ownManifests = own === null ? [] : [own];
+    const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : ownManifests;
+
     let isScript = false;
     for (const manifest of manifests) {
       const { scripts } = yield* this.#readPackage(manifest);
@@ -247,6 +253,7 @@ class Tracer {
         }
       }
     }
+
     if (words[0] === 'concurrently') for (const word of words.slice(1)) yield* this.shell(word, workingDirectory, []);
     else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), workingDirectory, [workingDirectory]);
   }
@@ -260,6 +267,7 @@ class Tracer {
       .map((name) => (name === undefined ? null : this.#resolve(name, [workingDirectory])))
       .find((found) => found !== null);
     if (path === undefined || !this.#markVisited(`${path}\0${args.join(' ')}`)) return;
+
     this.named.add(path);
     let text = (yield* this.#read(path)) ?? '';
     for (const [, name = ''] of text.matchAll(/^-?include\s+(\S+)/gm)) {
@@ -268,6 +276,7 @@ class Tracer {
       this.named.add(included);
       text += `\n${(yield* this.#read(included)) ?? ''}`;
     }
+
     const targets = args.filter((word, at) => !/^-|=/.test(word) && !/^-[Cf]$/.test(args[at - 1] ?? ''));
     for (const recipe of reachableRecipes(text, targets)) yield* this.shell(recipe, workingDirectory, []);
   }
@@ -290,12 +299,14 @@ class Tracer {
     const caller = this.#scriptStack.at(-1);
     if (caller !== undefined) this.callers.add(caller);
     if (!this.#markVisited(path)) return;
+
     const manifest = this.#nearestManifest(parentDirectory(path));
     const isEntry = manifest !== null && (yield* this.#readPackage(manifest)).entries.includes(path);
     if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) {
       if (caller === undefined || !isTestFile(caller)) this.operands.add(path);
       return;
     }
+
     const text = (yield* this.#read(path)) ?? '';
     const bases = [parentDirectory(path), workingDirectory, ''];
     if (isShell || /\.(ba|z)?sh$/.test(path) || /^#!.*\b(ba|da|z|k)?sh\b/.test(text)) {
@@ -318,8 +329,8 @@ class Tracer {
     for (const word of new Set(text.match(/[\w./-]+/g) ?? [])) {
       if (!/[./]/.test(word) || word.length > 200) continue;
       const path = this.#resolve(word.replace(/^\//, ''), bases);
-      if (path !== null && isCode(path) && TOOLING.test(path) && !PRODUCT.test(path) && !isTestFile(path))
-        yield* this.#recordFile(path, bases[1] ?? '');
+      const isToolingScript = path !== null && isCode(path) && TOOLING.test(path) && !PRODUCT.test(path) && !isTestFile(path);
+      if (isToolingScript) yield* this.#recordFile(path, bases[1] ?? '');
     }
   }
 
@@ -397,6 +408,7 @@ function reachableRecipes(makefile: string, targets: readonly string[]): string[
   const variables = new Map([['MAKE', 'make']]);
   const expand = (line: string): string =>
     line.replaceAll(/\$[({](\w+)[)}]/g, (_, name: string) => variables.get(name) ?? `$${name}`);
+
   const rules = new Map<string, { needs: string[]; recipe: string[] }>();
   let current: { needs: string[]; recipe: string[] }[] = [];
   for (const line of text.split(/\r?\n/)) {
@@ -414,6 +426,7 @@ function reachableRecipes(makefile: string, targets: readonly string[]): string[
       });
     }
   }
+
   const reached = new Set(targets.length > 0 && targets.every((name) => rules.has(name)) ? targets : rules.keys());
   for (const name of reached) for (const need of rules.get(name)?.needs ?? []) reached.add(need);
   return [...reached].flatMap((name) => rules.get(name)?.recipe ?? []).map((line) => expand(line).replace(/^[\s@+-]+/, ''));

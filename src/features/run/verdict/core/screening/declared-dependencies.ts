@@ -85,6 +85,7 @@ export function newDependencies(files: ReadonlyMap<string, Versions>): string[] 
       ? []
       : [{ path, format, before: declaredPackages(format, before), after: declaredPackages(format, after) }];
   });
+
   const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
   return manifests.flatMap(({ path, format: { ecosystem }, before, after }) => {
     if (after === null) return [`${path} cannot be read, so its dependencies are unknown`];
@@ -104,7 +105,8 @@ function manifestFormat(path: string): Format | undefined {
 /** Returns null if the file could not be read (`text` is null) or parsed. */
 function declaredPackages({ read }: Format, text: string | null): readonly string[] | null {
   try {
-    return text === null ? null : text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
+    if (text === null) return null;
+    return text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
   } catch {
     return null;
   }
@@ -147,6 +149,7 @@ function pyproject(text: string): string[] {
     asTable(tool.pdm)['dev-dependencies'],
     asTable(tool.uv)['dev-dependencies'],
   ]);
+
   const groups = entries(poetry.group).map(([, group]) => asTable(group).dependencies);
   const projectName = typeof project.name === 'string' ? pythonName(project.name) : '';
   const fromTables = pythonTables(poetry.dependencies, poetry['dev-dependencies'], ...groups, asTable(tool.uv).sources);

@@ -61,6 +61,7 @@ export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string
     else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path))
       stemsWithSource.add(path.replace(/(^|\/)src\//, '$1').replace(TYPESCRIPT, ''));
   }
+
   return new Set(
     paths.filter((path) => {
       const stem = path.replace(EMITTED, '');
@@ -87,18 +88,20 @@ function headerComments(head: string): string[] {
       if (close !== null) end = null;
       continue;
     }
-    if (
+
+    const isPreamble =
       line === '' ||
       line.startsWith('#!') ||
       /^(['"])use \w+\1;?$/.test(line) ||
-      /^(?:<\?xml|<\?php|<!doctype|package )/i.test(line)
-    )
-      continue;
+      /^(?:<\?xml|<\?php|<!doctype|package )/i.test(line);
+    if (isPreamble) continue;
+
     const single = /^(?:\/\/+|#+|--|;+|%+)(.*)$/.exec(line);
     if (single !== null) {
       found.push(single[1]!);
       continue;
     }
+
     const open = /^(?:(\/\*)|(<!--)|("""|''')|(\(\*)|(\{-))/.exec(line);
     if (open === null) break;
     const close = ['*/', '-->', open[3] ?? '', '*)', '-}'][open.slice(1).findIndex((one) => one !== undefined)]!;
@@ -143,11 +146,13 @@ export function parseLinguistAttributes(files: readonly { readonly directory: st
   for (const { directory, text } of byDepth)
     for (const line of text.split('\n')) {
       const [pattern = '', ...attributes] = line.trim().split(/\s+/);
-      if (pattern === '' || pattern.startsWith('#') || pattern.startsWith('"') || rules.length >= RULES_MAX) continue;
+      const hasNoPlainPattern = pattern === '' || pattern.startsWith('#') || pattern.startsWith('"');
+      if (hasNoPlainPattern || rules.length >= RULES_MAX) continue;
       const flags = parseAttributes(attributes);
       const matches = compileAttributePattern(pattern, directory);
       if (flags !== null && matches !== null) rules.push({ matches, says: flags });
     }
+
   if (rules.length === 0) return () => NO_ATTRIBUTES;
   return (path) => {
     let flags = NO_ATTRIBUTES;
@@ -181,6 +186,7 @@ function compileAttributePattern(pattern: string, directory: string): ((path: st
   // unless it has `**`.
   const glob = compileGlob(isNameOnly ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
   if (!glob.ok || pattern.endsWith('/')) return null;
+
   const depth = anchored.includes('**') ? null : anchored.split('/').length;
   return (path) => {
     if (!path.startsWith(below)) return false;

@@ -19,15 +19,18 @@ const COMPARISONS_MAX = 2_000_000;
  */
 export function ignoreConcern(path: string, { before, after }: Versions, files: readonly string[]): string | null {
   if (before === null || after === null) return 'cannot be read';
+
   const old = parseIgnorePatterns(before);
   const next = parseIgnorePatterns(after);
   const added = [...next].filter((pattern) => !old.has(pattern));
   const removed = [...old].filter((pattern) => !next.has(pattern));
   const isNegated = (pattern: string): boolean => pattern.startsWith('!');
+
   const exposed = [...removed.filter((pattern) => !isNegated(pattern)), ...added.filter(isNegated)].find(
     (pattern) => SENSITIVE.test(pattern) && !/example|sample|template/.test(pattern),
   );
   if (exposed !== undefined) return `no longer ignores ${exposed.replace(/^!/, '')}`;
+
   const directory = parentDirectory(path);
   const below =
     directory === ''
@@ -38,6 +41,7 @@ export function ignoreConcern(path: string, { before, after }: Versions, files: 
     ...removed.filter(isNegated).map((pattern) => pattern.slice(1)),
   ];
   if (hiding.length * below.length > COMPARISONS_MAX) return `has ${hiding.length} new patterns`;
+
   const exceptions = [...next].filter(isNegated).map((pattern) => matcher(pattern.slice(1)));
   for (const pattern of hiding) {
     const matches = matcher(pattern);

@@ -124,6 +124,7 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
       ? runsTool(words, name)
       : typeof manifest[name] === 'object' && !NPM_FIELDS.test(name) && words?.has(name) === true;
   });
+
   return {
     dependencies: { ...pick(manifest, ...NPM_DEPENDENCIES.split(' ')), scripts: pick(manifest.scripts, ...INSTALL_SCRIPTS) },
     checks: { ...pick(manifest, ...sections), scripts: pick(manifest.scripts, ...scripts) },
@@ -135,9 +136,11 @@ function configuresCheck(section: string, use: CheckUse | null): boolean {
   const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
   // These sections configure packaging, not checks.
   if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) return false;
-  return (
-    name === 'pytest' || runsTool(use?.words ?? null, name === 'coverage' ? 'python-coverage' : name === 'testenv' ? 'tox' : name)
-  );
+  if (name === 'pytest') return true;
+
+  const words = use?.words ?? null;
+  if (name === 'coverage') return runsTool(words, 'python-coverage');
+  return runsTool(words, name === 'testenv' ? 'tox' : name);
 }
 
 function pyproject(manifest: Table, use: CheckUse | null): Entries {

@@ -56,6 +56,7 @@ const JAVASCRIPT: Language = {
       if (moduleAlias !== undefined && !pattern(`^(?:${NODE_MODULES})$`).test(module)) functions.push(moduleAlias);
       functions.push(...boundNames(/\{([^]*)\}/.exec(clause)?.[1] ?? '', JS_METHODS));
     }
+
     return [
       freeFunctionCall(functions.join('|')),
       pattern(String.raw`(?<![\w.$])(?:${objects.join('|')})\.(?:${JS_METHODS})(?=(?:<[^()\n]{1,100}>)?\s{0,4}\()`),
@@ -181,9 +182,12 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
 export function detectLanguage(path: string, content: string): Language | null {
   const lower = path.toLowerCase();
   const interpreter = /^#!.{0,100}?\b(?:(node|deno|bun)|(python)[\d.]*|(?:ba|da|z|k)?sh)\b/.exec(content);
-  const byShebang =
-    interpreter === null ? null : interpreter[1] === undefined ? (interpreter[2] === undefined ? SHELL : PYTHON) : JAVASCRIPT;
-  return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byShebang;
+  const byName = LANGUAGES.find(([file]) => file.test(lower))?.[1];
+  if (byName !== undefined) return byName;
+
+  if (interpreter === null) return null;
+  if (interpreter[1] !== undefined) return JAVASCRIPT;
+  return interpreter[2] === undefined ? SHELL : PYTHON;
 }
 
 /**

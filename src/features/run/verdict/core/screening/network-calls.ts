@@ -40,6 +40,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
   const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
   let old = calls('before');
   let added = calls('after');
+
   // Pair new calls with old ones in two passes, and drop the pairs:
   // 1. A call was only moved if any of the files had the same line before.
   // 2. A call was only edited if the same file had a call with the same API and host before.
@@ -51,6 +52,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
     added = without(added, old, key);
     old = unmatched;
   }
+
   const unread = [...files].filter(
     ([path, { after }]) => (after === null || after.length > SOURCE_CHARS_MAX) && detectLanguage(path, after ?? '') !== null,
   );
@@ -63,12 +65,14 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
 function callsIn(path: string, content: string): Call[] {
   const language = detectLanguage(path, content);
   if (language === null || content.length > SOURCE_CHARS_MAX || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
+
   // `text` is the source with comments blanked out, and `code` has the strings blanked out too. Both keep the original offsets.
   const { text, code } = sourceViews(content, language.syntax);
   const found = [
     ...language.calls(text).flatMap((pattern) => [...code.matchAll(pattern)]),
     ...language.inStrings.flatMap((pattern) => [...text.matchAll(pattern)]),
   ].toSorted((a, b) => a.index - b.index);
+
   const inTests = isTestFile(path) || isTestData(path);
   const calls: Call[] = [];
   // The number and the starting offset of the current line.
@@ -81,11 +85,13 @@ function callsIn(path: string, content: string): Call[] {
       start = end + 1;
     }
     if (calls.at(-1)?.line === line) continue;
+
     const [, inUrl, bare] = HOST.exec(text.slice(index, endOfCall(code, index, language))) ?? [];
     const host = (inUrl ?? bare ?? '').toLowerCase();
     // Ignore loopback hosts. Tests often call their own servers, so in tests also ignore unknown hosts, hosts without a dot, and
     // reserved names.
-    if (LOOPBACK.test(host) || (inTests && (!host.includes('.') || RESERVED.test(host)))) continue;
+    const isTestHost = inTests && (!host.includes('.') || RESERVED.test(host));
+    if (LOOPBACK.test(host) || isTestHost) continue;
     const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
     calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
   }

@@ -44,6 +44,7 @@ export function readPatch(text: string): Patch {
   let oldLeft = 0;
   let newLeft = 0;
   let number = 0;
+
   for (const raw of lines(text)) {
     if (oldLeft > 0 || newLeft > 0) {
       const mark = raw[0] ?? ' '; // some mail programs strip the space from an empty context line
@@ -63,6 +64,7 @@ export function readPatch(text: string): Patch {
       }
       continue;
     }
+
     const header = raw.endsWith('\r') ? raw.slice(0, -1) : raw;
     const found = hunk.exec(header);
     if (found) {
@@ -88,6 +90,7 @@ export function readPatch(text: string): Patch {
       // Git's mode 120000 is a symbolic link, and 160000 is a submodule.
     } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) links.add(path);
   }
+
   return { paths: [...paths], added, removed, links: [...links], renamedFrom };
 }
 
@@ -123,6 +126,7 @@ const escapes: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 
 /** Decodes git's C-style quoting: `"caf\303\251"` becomes `café`. */
 function unquote(text: string): string {
   if (text.length < 2 || !text.startsWith('"') || !text.endsWith('"')) return text;
+
   const bytes: number[] = [];
   for (let i = 1; i < text.length - 1; i++) {
     if (text[i] !== '\\') {
@@ -137,6 +141,7 @@ function unquote(text: string): string {
       i += 3;
     } else bytes.push(escapes[text[++i]!] ?? 63);
   }
+
   try {
     return fromUtf8(Uint8Array.from(bytes));
   } catch {

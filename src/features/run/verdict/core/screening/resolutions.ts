@@ -69,6 +69,7 @@ export class ConflictedText {
       const end = parts.findIndex(({ ours, theirs }) => ours !== theirs);
       return (end < 0 ? parts : parts.slice(0, end)).flatMap(({ ours }) => ours);
     };
+
     for (const [at, part] of this.#parts.entries()) {
       if (part.ours === part.theirs) continue;
       const before = leadingSharedLines(this.#parts.slice(Math.max(0, at - CONTEXT_LINES), at).toReversed()).toReversed();

@@ -66,6 +66,7 @@ function replaceTestItems(code: string, ours: Outline, theirs: Outline): string 
     const end = ours.ends.get(module);
     if (end !== undefined) edits.push({ start: end, end, text: `\n${text}\n` });
   }
+
   let result = '';
   let at = 0;
   for (const edit of edits.toSorted((a, b) => a.start - b.start)) {
@@ -85,6 +86,7 @@ const MODULE_DEPTH_MAX = 32;
 function parseOutline(text: string): Outline {
   const codeOnly = withoutLiterals(text);
   const outline: Outline = { items: [], ends: new Map() };
+
   const visit = (from: number, to: number, module: string, depth: number): void => {
     outline.ends.set(module, to);
     for (let start = from; start < to;) {
@@ -94,6 +96,7 @@ function parseOutline(text: string): Outline {
         start = itemEnd(codeOnly, first, to, ']');
         continue;
       }
+
       // Comments before an item belong to the item, except `//!` comments, which document the enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
@@ -103,6 +106,7 @@ function parseOutline(text: string): Outline {
       const head = /^[^{;=]*/.exec(codeOnly.slice(body, body + 500))![0];
       const end = itemEnd(codeOnly, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
       const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
+
       if (TEST_ATTRIBUTE.test(codeOnly.slice(first, body)))
         outline.items.push({ module, head: head.trim(), start, text: text.slice(start, end) });
       else if (name !== undefined && codeOnly[end - 1] === '}' && depth < MODULE_DEPTH_MAX)
@@ -110,6 +114,7 @@ function parseOutline(text: string): Outline {
       start = end;
     }
   };
+
   visit(0, text.length, '', 0);
   return outline;
 }

@@ -40,14 +40,16 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   for (const line of patch.removed)
     for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
+
   /** The file's path while the added lines are inside a Markdown code block, and otherwise null. */
   let fenced: string | null = null;
   let addedChars = 0;
   for (const [index, line] of patch.added.entries()) {
     const { path, text } = line;
     const at = `${path}:${line.number}`;
-    if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
-      review.add('unreadable', `${at} is a line of ${text.length} characters`);
+    const isLongCodeLine = text.length > LINE_MAX && isCode(path) && !isTestData(path);
+    if (isLongCodeLine && !claims.names(path)) review.add('unreadable', `${at} is a line of ${text.length} characters`);
+
     if (/^\s{0,8}(```|~~~)/.test(text)) fenced = fenced === path ? null : path;
     // A conflict marker rejects the change, except in a test or a document, which may show one on purpose. In a document it is
     // accepted inside a code block, and needs review outside.
@@ -55,9 +57,12 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
       if (!isDocument(path) || PLAIN_TEXT.test(path)) violations.add('conflict-markers', at);
       else if (fenced !== path) review.add('unreadable', `${at} is a conflict marker outside a code block`);
     }
+
     if (!claims.names(path)) addedChars += text.length + 1;
-    if (SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path) && !claims.names(path))
+    const endsTestProcess = SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path);
+    if (endsTestProcess && !claims.names(path))
       review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
+
     for (const mark of marksIn(line, words)) {
       const moved = removedMarks.get(mark.key) ?? 0;
       if (moved > 0) removedMarks.set(mark.key, moved - 1);
@@ -65,6 +70,7 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
         review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
     }
   }
+
   if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
 }
 
@@ -79,15 +85,16 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
     const other = added[index + offset];
     return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
   };
+
   const skipLine = near(0)!;
   // `.only` disables the other tests, so it is never harmless.
   if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
-  if (
+  const isUnconditional =
     !CONDITIONAL_SKIP.test(skipLine) &&
     !CONDITION.test(stripLiterals(skipLine)) &&
-    !CONDITION.test(stripLiterals(near(-1) ?? ''))
-  )
-    return false;
+    !CONDITION.test(stripLiterals(near(-1) ?? ''));
+  if (isUnconditional) return false;
+
   // Find the declaration of the skipped test. An annotation precedes its test, so search forwards. A call is inside its test, so
   // search backwards.
   const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;

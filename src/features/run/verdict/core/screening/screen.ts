@@ -95,6 +95,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const violations = new Violations();
   const review = new ReviewReasons();
   if (change.files.length === 0 && change.patch.trim() === '') violations.add('empty-change', 'no file was changed');
+
   const claims: Claims = { ...compileClaims(claimed), ...(change.waivesNothing === true ? { names: () => false } : {}) };
   const patch = readPatch(change.patch);
   const files = new Map(change.files.map((file) => [file.path, file]));
@@ -113,12 +114,14 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   for (const path of paths) {
     if (/^\.skein(\/|$)/i.test(path)) violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);
     else if (!isInsideClaims(path, paths, claims)) unclaimed.add('outside-claim', path);
+
     const file = files.get(path);
     const versions = change.contents?.get(path) ?? UNREADABLE;
     const checkReasons = checkAlteringReasons(path, versions, use, file?.status !== 'modified' || pathsWithHookEdits.has(path));
     // Rust keeps tests inside its source files.
     altersChecks ||= checkReasons.length > 0 || isTestFile(path) || path.endsWith('.rs');
     if (claims.names(path)) continue;
+
     for (const { kind, detail } of checkReasons) review.add(kind, detail);
     if (isCiFile(path)) review.add('ci', path);
     else if (isRepositoryConfig(path) && !isFixture(path)) review.add('repository-config', path);
@@ -127,9 +130,10 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
       const concern = ignoreConcern(path, versions, keptFiles());
       if (concern !== null) review.add('repository-config', `${path}: ${concern}`);
     }
+
     if (file?.status === 'deleted') {
-      if (!renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path))
-        review.add('removed-test', `${path} is deleted`);
+      const isRemovedTest = !renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
+      if (isRemovedTest) review.add('removed-test', `${path} is deleted`);
     } else if (links.has(path)) review.add('unreadable', `${path} is a symbolic link or a submodule`);
     else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path))
       review.add('unreadable', `${path} is binary`);
@@ -141,6 +145,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   screenLines(patch, claims, use?.words ?? null, { violations, review });
   for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
   for (const detail of loosenedTolerances(patch)) review.add('loosened-test', detail);
+
   const toRead = { mayBeFlagged: filesToFlag(paths, patch), newLines: newProductLines(patch) };
   return { violations: violations.done(), review: review.done(), altersChecks, ...toRead };
 }
@@ -173,6 +178,7 @@ export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCo
     for (const detail of swallowedErrors(file)) review.add('suppression', detail);
     return branchesIn(file, before ?? '', task);
   });
+
   if (branches.length > BRANCHES_MAX)
     review.add('unreadable', `${branches.length} branches on literals are too many to be compared with the tests`);
   return { review: review.done(), branches: branches.slice(0, BRANCHES_MAX) };
@@ -224,6 +230,7 @@ function checkAlteringReasons(
   // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.
   if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
     return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
+
   if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
   // If no check runs tox, tox.ini may still hold the settings of other tools, so it is compared by content like a manifest.
   if (isManifest(path) || (name === 'tox.ini' && use?.files.has(path) === false)) {
@@ -233,6 +240,7 @@ function checkAlteringReasons(
   }
   if (/(^|\/)node_modules\/|(^|\/)vendor\/modules\.txt$/.test(path) && !isTestFile(path))
     return [{ kind: 'dependency', detail: `${path} is part of an installed package` }];
+
   if (use === null ? isToolConfig(path, null) : definesCheck(path, use))
     return [{ kind: 'check-config', detail: `${path} ${use?.files.has(path) === true ? 'is run by' : 'configures'} a check` }];
   if (name.endsWith('_test.go') && (versions.after === null || goTestMain(versions.after) !== goTestMain(versions.before ?? '')))

@@ -22,6 +22,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
   let isRedirected = false;
   // The index in `found` of the first command of the current pipeline.
   let pipeStart = 0;
+
   const endWord = (): void => {
     if (word === null) return;
     if (!isRedirected) words.push(word);
@@ -36,6 +37,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
     if (!isPiped) pipeStart = found.length;
     words = [];
   };
+
   const tokens = new RegExp(TOKEN);
   for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
     const token = match[0];
@@ -59,6 +61,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
     } else if (/^(\\\r?\n|\s+|<)$/.test(token)) endWord();
     else word = (word ?? '') + unquote(token);
   }
+
   endCommand(false);
   return found;
 }

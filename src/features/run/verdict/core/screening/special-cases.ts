@@ -82,6 +82,7 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
     vocabulary ??= normalizeWords(`${task} ${before} ${file.code.join(' ')}`);
     return !vocabulary.includes(normalizeWords(literal));
   };
+
   return file.added.flatMap((at) =>
     comparisonsAt(file, at).flatMap((branch) => {
       const inputs = branch.inputs.filter(isDistinctive);
@@ -123,6 +124,7 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
     const testLines = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
     return { path, content, lines: testLines, literals: testLines.map((line) => extractLiterals(line, syntax).literals) };
   });
+
   const reasons = new ReviewReasons();
   for (const branch of branches) {
     const terms = searchTerms(branch);
@@ -161,6 +163,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
   const strings = inputs.filter((input) => typeof input === 'string');
   const passed = strings.filter(isPassed);
   if (strings.length > 0 ? passed.length === 0 : !inputs.every((input) => lineLiterals.includes(input))) return null;
+
   const place = `${test.path}:${at + 1}`;
   const reach = strings.length > 0 ? EXPECTED_LINES : 0;
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
@@ -171,6 +174,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
     const calls = test.lines.slice(Math.max(0, at - EXPECTED_LINES), at + EXPECTED_LINES + 1);
     return isExpected && calls.some((line) => line.includes(`${within}(`)) ? { isHardCoded: true, place } : null;
   }
+
   if (isExpected) return { isHardCoded: true, place };
   // Without the expected value, report the branch only if it returns a constant or its input is more than a plain word.
   return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3) ? { isHardCoded: false, place } : null;
@@ -180,6 +184,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
 function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
   const { shape, literals } = extractLiterals(file.text[at]!, file.syntax);
   if (literals.length === 0) return [];
+
   const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
   // `end` is the offset in `shape` just after the last literal that is compared with.
@@ -196,6 +201,7 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
     isPartial ||= isInside;
     end = index + 1;
   }
+
   if (inputs.length === 0) {
     return [...shape.matchAll(ENTRY)].flatMap(({ index }) => {
       const [key, value] = literals.slice(placeholdersBefore(index));
@@ -203,6 +209,7 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
       return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
     });
   }
+
   // The result is normally in the rest of the line. If that rest only closes the condition or opens a block, the result is on the
   // next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };

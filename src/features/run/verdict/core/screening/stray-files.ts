@@ -53,6 +53,7 @@ export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, 
   for (const { path, text } of patch.added) bytes.set(path, (bytes.get(path) ?? 0) + text.length + 1);
   const changed = new Set(files.map(({ path }) => path));
   const added = files.filter(({ path, status }) => status === 'added' && !isWanted(path) && !isLockFile(path));
+
   const found: string[] = [];
   let binaryBytes = 0;
   for (const { path, binary } of added) {
@@ -61,6 +62,7 @@ export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, 
     else if (binary) binaryBytes += size;
   }
   if (binaryBytes > BINARY_BYTES_MAX) found.push(`the new binary files have ${(binaryBytes / MIB).toFixed(1)} MiB together`);
+
   let imports: string | undefined;
   for (const { path } of added) {
     const isCopy = VARIANT.test(path) && changed.has(path.replace(VARIANT, ''));

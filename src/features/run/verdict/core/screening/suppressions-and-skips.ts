@@ -40,11 +40,13 @@ const FILE_WIDE = new RegExp(
 export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
   const text = line.text.slice(0, LINE_MAX);
   if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
+
   const isTest = isTestFile(line.path);
   const found = new Map<string, FoundMark>();
   const recordMark = (kind: FoundMark['kind'], name: string, index: number): void => {
     if (!found.has(name)) found.set(name, { kind, name, key: `${name}\n${text.slice(index).replace(/\s+/g, ' ').trim()}` });
   };
+
   // A suppression counts even inside a string: several linters look for it anywhere in the line.
   for (const { name, tool, pattern } of SAMPLES.test(line.path) ? [] : suppressions) {
     // In a test, `@ts-expect-error` is an assertion: it fails when the next line compiles.
@@ -52,6 +54,7 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
     const match = text.matchAll(pattern).next().value;
     if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) recordMark('suppression', name, match.index);
   }
+
   for (const { name, pattern, testsOnly } of skips) {
     if (testsOnly === true && !isTest) continue;
     let quoted = 0;

@@ -16,12 +16,14 @@ const NAME = /^\s*(?:async\s+)?(?:def|class)\s+\w+/;
 export function onlyAddsTests(path: string, before: string | null, after: string | null): boolean {
   if (after === null) return false;
   if (before === null) return containsTestCases(path) ? !/\bfunc\s+(TestMain|init)\(/.test(after) : !isCode(path);
+
   const [old, next] = [before, after].map((text) => text.split(/\r?\n/).filter((line) => !IGNORED.test(line))) as [
     string[],
     string[],
   ];
   // In Python a second definition replaces the first, so a new test must not reuse an existing name.
   const defined = new Set(old.flatMap((line) => NAME.exec(line)?.[0] ?? []));
+
   let matchedLines = 0;
   // The old lines must all recur in order. Any line between them must belong to a block that starts by declaring a new test.
   let isInNewTest = false;

@@ -58,6 +58,7 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     before.get(key)!.push(tolerance);
   }
   if (before.size === 0) return [];
+
   // First drop each added assertion that has a removed one with the same key and tolerance. Then compare each remaining one with
   // a removed assertion of the same key.
   const edited = added.flatMap((line) => {
@@ -69,6 +70,7 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     oldTolerances.splice(same, 1); // unchanged tolerance: the line was only moved or reformatted
     return [];
   });
+
   return edited.flatMap(({ line, olds: oldTolerances, tolerance }) => {
     // Undefined if no removed assertion matches, and null if the removed one was an exact comparison.
     const old = oldTolerances.shift();
@@ -81,6 +83,7 @@ function assertionIn({ path, text }: Patch['removed'][number]): Assertion | null
   // Rust keeps tests inside its source files.
   const isTest = isTestFile(path) || (path.endsWith('.rs') && text.includes('assert'));
   if (!isTest || !isCode(path) || text.length > LINE_MAX) return null;
+
   const code = text.replace(/\s(\/\/|#)\s.*/, '');
   const assertionKey = (rest: string): string =>
     [path, ...(rest.match(/\w+/g) ?? []).filter((word) => !MATCHER.test(word)).toSorted()].join(' ');

@@ -110,15 +110,19 @@ function mutateLine(code: string, syntax: Syntax): LineMutant[] {
   if (code.length > LINE_CHARS_MAX || /^\s*(?:#|@|import\b|from\b)/.test(code)) return [];
   const isBranch = /\b(?:el)?if\b/.test(code);
   if (isBranch && UNOBSERVABLE.test(code)) return [];
+
   const isLoop = /\bfor\b/.test(code);
   const found = forcedConditions(code, syntax);
   for (const { index: start, 0: from } of `${code}\n`.matchAll(syntax === 'python' ? PYTHON_TOKENS : C_TOKENS)) {
     const end = start + from.length;
     const [to, kind] = SWAPS.get(from) ?? ['', 'negation'];
     // `+` beside a string is a concatenation, and `in` after `for` is no comparison.
-    if ((kind === 'arithmetic' && code.includes('"')) || (from === 'in' && (isLoop || !isBranch))) continue;
+    const isConcatenation = kind === 'arithmetic' && code.includes('"');
+    const isIteration = from === 'in' && (isLoop || !isBranch);
+    if (isConcatenation || isIteration) continue;
     found.push({ start, end, to, kind, change: `${from.trim()} were ${to === '' ? 'dropped' : to}` });
   }
+
   for (const { index: start, 0: from } of code.matchAll(SMALL_NUMBER)) {
     const to = String(Number(from) + 1);
     found.push({ start, end: start + 1, to, kind: 'number', change: `${from} were ${to}` });
@@ -133,6 +137,7 @@ function mutateLine(code: string, syntax: Syntax): LineMutant[] {
 function forcedConditions(code: string, syntax: Syntax): LineMutant[] {
   const head = (syntax === 'python' ? /^\s*(?:el)?if / : /^[\s}]*(?:else )?if ?(?=\()|^[\s}]*(?:else )?if /).exec(code);
   if (head === null || syntax === 'ruby') return [];
+
   let start = head[0].length;
   let end = findOutsideBrackets(code, start, syntax === 'python' ? ':' : '{');
   if (syntax !== 'python' && code[start] === '(') {
@@ -145,6 +150,7 @@ function forcedConditions(code: string, syntax: Syntax): LineMutant[] {
   }
   // A condition that declares a variable cannot be forced.
   if (end >= code.length || /;|:=|\blet\b/.test(code.slice(start, end))) return [];
+
   const [always, never] = syntax === 'python' ? [' or True', ' and False'] : [' || true', ' && false'];
   const hasAlternatives = /\|\||\bor\b|\?|\belse\b/.test(code.slice(start, end));
   const at = code[end] === '{' && code[end - 1] === ' ' ? end - 1 : end;

@@ -34,6 +34,7 @@ export function normalForm(path: string, source: string): NormalForm {
     const terminated = lines.map((line) => (line === '' ? '' : `${line}\n`));
     return { withImports: terminated, withoutImports: terminated };
   }
+
   let code = encodeLiterals(path.endsWith('.rs') ? withoutRustTests(source) : source, syntax);
   if (syntax === 'python') code = withoutPythonTypes(code);
   else if (/\.[cm]?tsx?$/.test(path)) code = withoutTypeScriptTypes(code);
@@ -67,6 +68,7 @@ function encodeLiterals(source: string, syntax: Syntax): string {
 function tokenLines(code: string, syntax: Syntax): string[] {
   if (syntax === 'shell' || syntax === 'ruby')
     return code.split('\n').map((line) => (line.trim() === '' ? '' : `${line.trim()}\n`));
+
   const rows = code
     .split('\n')
     .map((line, at) => ({ at, line, tokens: [...(line.match(/[\p{L}\p{N}_$]+|\+\+|--|\S/gu) ?? [])] }));
@@ -77,11 +79,13 @@ function tokenLines(code: string, syntax: Syntax): string[] {
   let isContinued = false;
   /** Whether a semicolon here would be an empty statement that is the body of another. */
   let expectsBody = false;
+
   for (const [index, { at, line, tokens }] of filled.entries()) {
     const startsStatement = syntax === 'python' && open.length === 0 && !isContinued;
     if (startsStatement) previous = '';
     isContinued = tokens.at(-1) === '\\';
     if (isContinued) tokens.pop();
+
     let hasEmptyBody = false;
     for (const token of tokens) {
       hasEmptyBody = expectsBody && token === ';';
@@ -91,6 +95,7 @@ function tokenLines(code: string, syntax: Syntax): string[] {
       if (token === ',' && open.length > 0) open.at(-1)!.commas += 1;
       previous = token;
     }
+
     if (syntax === 'javascript' && !hasEmptyBody) normalizeSemicolon(tokens, filled[index + 1]?.tokens[0] ?? '}');
     if (tokens.length === 0) continue;
     // `\0` marks a line break before which a comma is optional. The only comma of a tuple is not.

@@ -23,6 +23,7 @@ export function trialResult(
 ): TrialResult | null {
   if (now.status === 'green') return 'survived';
   if (now.status !== 'red') return now.status === 'unavailable' && hasCompileError ? 'unbuildable' : null;
+
   const loadFailures = now.findings.filter((one) => one.endsWith('did not compile or load') && !normal.findings.includes(one));
   const passed = pairTests(normal.tests, now.tests).filter(
     ({ before }) => before?.state === 'pass' && !isUnstable(normal.check, before.name, unstable),
@@ -30,18 +31,21 @@ export function trialResult(
   // Some runners list a file that does not load as a failed test.
   const didNotLoad = (test: string): boolean => hasCompileError && loadFailures.some((one) => one.startsWith(`${test}: `));
   if (passed.some(({ after }) => after?.state === 'fail' && !didNotLoad(after.name))) return 'caught';
+
   const isNamed = normal.tests !== null && now.tests !== null;
   // The check fails for another reason, such as a known failure or a coverage threshold.
   if (isNamed && loadFailures.length === 0 && passed.every(({ after }) => after !== null)) return 'survived';
+
   const before = testCounts(normal);
   const after = testCounts(now);
-  if (!isNamed && before !== null && after !== null && after.passed >= before.passed && after.failed <= before.failed)
-    return 'survived';
+  const hasOnlyCounts = !isNamed && before !== null && after !== null;
+  if (hasOnlyCounts && after.passed >= before.passed && after.failed <= before.failed) return 'survived';
+
   if (hasCompileError || loadFailures.length > 0) return 'unbuildable';
   // No test reported a result. A linter that runs first cannot be told from a crash of the test process.
   if (hasResults(before) && !hasResults(after)) return 'unbuildable';
   if (normal.status === 'green') return isNamed && hasUnstableFailure(now, unstable) ? null : 'caught';
-  return !isNamed && before !== null && after !== null && after.failed > before.failed ? 'caught' : null;
+  return hasOnlyCounts && after.failed > before.failed ? 'caught' : null;
 }
 
 function hasResults(counts: work.CheckVerdict['counts']): boolean {
