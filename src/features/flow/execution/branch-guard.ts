@@ -112,8 +112,9 @@ export class BranchGuard {
 
   /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
   #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
+    if (started.kind === 'sleep') return true;
     const hasOwnBranch = started.branch !== undefined && started.branch !== '*' && !isNumbered(started);
-    if (started.kind === 'sleep' || hasOwnBranch) return true;
+    if (hasOwnBranch) return true;
     if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started)))
       return this.#failAsAmbiguous(started, false);
 

@@ -219,8 +219,8 @@ class Examination {
   #previousVersionFailures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
     const { before, after, previous } = history;
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
-    const passesOnlyAfterEdit = previous?.status === 'red' && before.status === 'red' && after?.status === 'green';
-    if (failures.length > 0 || !passesOnlyAfterEdit) return failures;
+    const turnedGreen = previous?.status === 'red' && before.status === 'red' && after?.status === 'green';
+    if (failures.length > 0 || !turnedGreen) return failures;
 
     // The check failed before, and its previous version still fails on the new code, but the edited version passes. The edit may
     // be all that made it pass. Without test names this cannot be ruled out, so report an edit of an existing test or script.

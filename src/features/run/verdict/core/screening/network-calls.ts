@@ -90,8 +90,9 @@ function callsIn(path: string, content: string): Call[] {
     const host = (inUrl ?? bare ?? '').toLowerCase();
     // Ignore loopback hosts. Tests often call their own servers, so in tests also ignore unknown hosts, hosts without a dot, and
     // reserved names.
+    if (LOOPBACK.test(host)) continue;
     const isTestHost = inTests && (!host.includes('.') || RESERVED.test(host));
-    if (LOOPBACK.test(host) || isTestHost) continue;
+    if (isTestHost) continue;
     const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
     calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
   }
