@@ -48,7 +48,7 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
 
   const underLoad = async (kind: string): Promise<{ readonly mb: number; readonly rate: number }> => {
     const server = await start(kind, 'load');
-    const answers = await Promise.all(Array.from({ length: streams }, () => say(server, randomUUID(), tokens, 'paced')));
+    const answers = await Promise.all(Array.from({ length: streams }, () => sendTurn(server, randomUUID(), tokens, 'paced')));
     const { mb, startedAt } = (await (await fetch(`http://127.0.0.1:${server.port}`)).json()) as {
       mb: number;
       startedAt: number;
@@ -65,7 +65,7 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
     const syncs: number[] = [];
     for (let round = -WARM_UP; round < rounds; round++) {
       const ms: number[] = [];
-      for (const server of pair) ms.push(await say(server, 'first', 10).then(({ sentAt, firstAt }) => firstAt - sentAt));
+      for (const server of pair) ms.push(await sendTurn(server, 'first', 10).then(({ sentAt, firstAt }) => firstAt - sentAt));
       if (round < 0) continue;
       ours.push(ms[0]!);
       plain.push(ms[1]!);
@@ -77,14 +77,14 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
     const long = await start('skein', 'long');
     const [earlyBytes, lateBytes] = await bytesPerTurn(
       join(top, 'long'),
-      () => say(long, 'long', TURN_TOKENS),
+      () => sendTurn(long, 'long', TURN_TOKENS),
       [early, late],
       early,
     );
-    const without = (samples: readonly number[]) => ({ name: 'without Skein', samples });
+    const baselineWithoutSkein = (samples: readonly number[]) => ({ name: 'without Skein', samples });
     const load = `${streams.toLocaleString('en-US')} streams of 50 tokens a second`;
     return [
-      { name: 'Time to the first token', unit: 'ms', samples: ours, baseline: without(plain) },
+      { name: 'Time to the first token', unit: 'ms', samples: ours, baseline: baselineWithoutSkein(plain) },
       {
         name: 'What Skein adds to it, beyond one disk sync',
         unit: 'ms',
@@ -95,7 +95,7 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
         name: `Peak memory with ${load}`,
         unit: 'MB',
         samples: [loaded.mb],
-        baseline: without([plainLoaded.mb]),
+        baseline: baselineWithoutSkein([plainLoaded.mb]),
         target: { value: 400 },
       },
       {
@@ -103,7 +103,7 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
         unit: 'tokens/s',
         better: 'higher',
         samples: [loaded.rate],
-        baseline: without([plainLoaded.rate]),
+        baseline: baselineWithoutSkein([plainLoaded.rate]),
       },
       {
         name: `Stored by a turn at message ${late}`,
@@ -119,7 +119,7 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
   }
 }
 
-async function say({ port }: Server, chat: string, tokens: number, how = 'at once'): Promise<Answer> {
+async function sendTurn({ port }: Server, chat: string, tokens: number, how = 'at once'): Promise<Answer> {
   const message = { id: randomUUID(), role: 'user', parts: [{ type: 'text', text: `${tokens} tokens, ${how}` }] };
   const sentAt = performance.now();
   const sent = request({ host: '127.0.0.1', port, method: 'POST', headers: { 'content-type': 'application/json' } });

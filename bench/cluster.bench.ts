@@ -30,7 +30,7 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
     skein.push(await measure({ name: 'Skein', module: 'skein', ...postgres }));
     dbos.push(await measure({ name: 'DBOS', module: 'dbos', ...postgres }));
   }
-  const beside = (name: string, unit: string, key: keyof Round): Measurement => ({
+  const rowWithBaseline = (name: string, unit: string, key: keyof Round): Measurement => ({
     name,
     unit,
     samples: skein.map((one) => one[key]),
@@ -39,11 +39,11 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
   const one = await withNodes(bin, 1, measureNodes);
   const three = await withNodes(bin, 3, measureNodes);
   return [
-    { ...beside('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
-    beside('Latency (p50)', 'ms', 'latencyMs'),
-    beside('CPU time per item, with the server', 'ms', 'cpuMs'),
-    { ...beside('Disk per item', 'kB', 'diskKb'), target: { ratio: 2 } },
-    { ...beside('Memory of that node', 'MB', 'ownMemoryMb'), target: { value: 300 } },
+    { ...rowWithBaseline('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
+    rowWithBaseline('Latency (p50)', 'ms', 'latencyMs'),
+    rowWithBaseline('CPU time per item, with the server', 'ms', 'cpuMs'),
+    { ...rowWithBaseline('Disk per item', 'kB', 'diskKb'), target: { ratio: 2 } },
+    { ...rowWithBaseline('Memory of that node', 'MB', 'ownMemoryMb'), target: { value: 300 } },
     {
       name: 'Throughput of three nodes that wait for I/O',
       unit: 'items/s',

@@ -31,7 +31,7 @@ export default function consoleBench(): Promise<readonly Measurement[]> {
 
 export async function compareViews(small: number, large: number): Promise<Measurement[]> {
   const bin = compiled();
-  const homes = [await filled(small), await filled(large)];
+  const homes = [await populatedHome(small), await populatedHome(large)];
   const servers = homes.map((home) =>
     spawn(process.execPath, [bin, 'console', '--home', home, '--json'], { stdio: ['ignore', 'pipe', 'inherit'] }),
   );
@@ -61,7 +61,7 @@ export async function compareViews(small: number, large: number): Promise<Measur
 }
 
 /** The state directory of a stopped fleet that has completed this many messages. */
-async function filled(count: number): Promise<string> {
+async function populatedHome(count: number): Promise<string> {
   const top = join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-console-bench', String(count));
   const home = join(top, '.skein');
   const marker = join(top, 'filled');

@@ -47,7 +47,7 @@ interface Result {
   readonly minutes: number;
 }
 
-function play(
+function simulateCase(
   seed: string,
   { agents, count, isIndependent = false, attemptsMax = 3 }: Case,
   strategy: work.RoutingStrategy,
@@ -57,7 +57,7 @@ function play(
 }
 
 function afterOneRun(seed: string, one: Case): ScriptedAgent[] {
-  const earlier = play(`${seed}/earlier`, { ...one, count: 60, agents: one.earlier ?? one.agents }, 'adaptive');
+  const earlier = simulateCase(`${seed}/earlier`, { ...one, count: 60, agents: one.earlier ?? one.agents }, 'adaptive');
   const known = reputations(extractRunHistory(earlier.view).attempts, new Map(), earlier.now);
   return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: toStanding(known.get(agent.name)!) } : agent));
 }
@@ -66,7 +66,7 @@ function results(one: Case, strategy: work.RoutingStrategy): Result[] {
   return Array.from({ length: SEEDS }, (_, n) => {
     const seed = `delegation/${n}`;
     const agents = one.hasHistory === true && strategy !== 'round-robin' ? afterOneRun(seed, one) : one.agents;
-    const { view, now } = play(seed, { ...one, agents }, strategy);
+    const { view, now } = simulateCase(seed, { ...one, agents }, strategy);
     const { spent, landed } = view.run;
     return { costPerLanded: spent / USD / landed, landedPercent: (100 * landed) / one.count, minutes: now / 60_000 };
   });

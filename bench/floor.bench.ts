@@ -14,16 +14,16 @@ export default async function floorBench(): Promise<readonly Measurement[]> {
     skein.push(await measure({ name: 'Skein', module: 'skein' }, WORKLOAD));
     floor.push(await measure({ name: 'the floor', module: 'floor' }, WORKLOAD));
   }
-  const beside = (name: string, unit: string, key: keyof Round): Measurement => ({
+  const rowWithBaseline = (name: string, unit: string, key: keyof Round): Measurement => ({
     name,
     unit,
     samples: skein.map((one) => one[key]),
     baseline: { name: 'the floor', samples: floor.map((one) => one[key]) },
   });
   return [
-    { ...beside('CPU time per item', 'ms', 'cpuMs'), target: { ratio: 8 } },
-    { ...beside('Throughput', 'items/s', 'itemsPerSecond'), better: 'higher' },
-    beside('Disk per item', 'kB', 'diskKb'),
-    beside('Memory', 'MB', 'memoryMb'),
+    { ...rowWithBaseline('CPU time per item', 'ms', 'cpuMs'), target: { ratio: 8 } },
+    { ...rowWithBaseline('Throughput', 'items/s', 'itemsPerSecond'), better: 'higher' },
+    rowWithBaseline('Disk per item', 'kB', 'diskKb'),
+    rowWithBaseline('Memory', 'MB', 'memoryMb'),
   ];
 }

@@ -12,9 +12,9 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 7;
 const MESSAGES = 4_000; // in each round
-const TELLERS = 512; // who say something at the same time
+const SENDERS = 512; // concurrent
 const KEYS = 100;
-const ALONE = 500; // by hand in transactions
+const BASELINE_MESSAGES = 500; // by hand in transactions
 const STEPS = 2; // for each message
 
 const closed = { additionalProperties: false };
@@ -23,12 +23,12 @@ const Bar = defineContract('bench.event.bar.v1', Type.Object({ symbol: Type.Stri
 const Turned = defineContract('bench.event.turned.v1', Type.Object({ symbol: Type.String(), up: Type.Boolean() }, closed), terms);
 const Note = defineContract('bench.event.note.v1', Type.Object({ text: Type.String() }, closed));
 
-const watch = agent('watch', { takes: [Bar], says: [Turned], memory: 0 }, (bar, { say, memory, remember }) => {
-  say(Turned, { symbol: bar.symbol, up: bar.close > memory });
+const watch = agent('watch', { inputs: [Bar], outputs: [Turned], memory: 0 }, (bar, { emit, memory, remember }) => {
+  emit(Turned, { symbol: bar.symbol, up: bar.close > memory });
   remember(bar.close);
 });
-const write = agent('write', { takes: [Turned], says: [Note] }, ({ symbol, up }, { say }) => {
-  say(Note, { text: `${symbol} goes ${up ? 'up' : 'down'}` });
+const write = agent('write', { inputs: [Turned], outputs: [Note] }, ({ symbol, up }, { emit }) => {
+  emit(Note, { text: `${symbol} goes ${up ? 'up' : 'down'}` });
 });
 
 let serial = 0;
@@ -41,7 +41,7 @@ interface Measured {
   readonly cpu: number;
 }
 
-async function measured(steps: number, work: () => Promise<unknown>): Promise<Measured> {
+async function measure(steps: number, work: () => Promise<unknown>): Promise<Measured> {
   const began = performance.now();
   const before = process.cpuUsage();
   await work();
@@ -49,18 +49,18 @@ async function measured(steps: number, work: () => Promise<unknown>): Promise<Me
   return { rate: (steps * 1000) / (performance.now() - began), cpu: (user + system) / steps };
 }
 
-async function through(flow: Flow): Promise<void> {
-  let told = 0;
-  const tell = async (): Promise<void> => {
+async function runThroughFlow(flow: Flow): Promise<void> {
+  let sent = 0;
+  const sendMessages = async (): Promise<void> => {
     // oxlint-disable-next-line no-await-in-loop -- each of them says one after the other
-    while ((told += 1) <= MESSAGES) await flow.tell(Bar, bar(), `bar ${serial}`);
+    while ((sent += 1) <= MESSAGES) await flow.send(Bar, bar(), `bar ${serial}`);
   };
-  await Promise.all(Array.from({ length: TELLERS }, tell));
+  await Promise.all(Array.from({ length: SENDERS }, sendMessages));
   await flow.settled();
 }
 
 /** The chain by hand: `keep` is all that happens to what an agent leaves. */
-async function byHand(count: number, keep: (key: string, value: string) => void): Promise<void> {
+async function runHandlersDirectly(count: number, keep: (key: string, value: string) => void): Promise<void> {
   const memories = new Map<string, Json>();
   const io = { idempotencyKey: '', signal: new AbortController().signal };
   const step = async ({ run, plan }: Agent, contract: Contract, text: string): Promise<string[]> => {
@@ -94,7 +94,7 @@ async function inTransactions(path: string): Promise<Measured> {
     put.run(key, value);
     database.exec('COMMIT');
   };
-  const result = await measured(ALONE * STEPS, () => byHand(ALONE, keep));
+  const result = await measure(BASELINE_MESSAGES * STEPS, () => runHandlersDirectly(BASELINE_MESSAGES, keep));
   database.close();
   return result;
 }
@@ -102,12 +102,12 @@ async function inTransactions(path: string): Promise<Measured> {
 export default async function flowBench(): Promise<readonly Measurement[]> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-flow-'));
   try {
-    const flow = await openFlow({ name: 'desk', home, takes: [Bar], says: [Note], agents: [watch, write] });
-    await through(flow); // warm-up
+    const flow = await openFlow({ name: 'desk', home, inputs: [Bar], outputs: [Note], agents: [watch, write] });
+    await runThroughFlow(flow); // warm-up
     const ours: Measured[] = [];
     const plain: Measured[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      ours.push(await measured(MESSAGES * STEPS, () => through(flow)));
+      ours.push(await measure(MESSAGES * STEPS, () => runThroughFlow(flow)));
       plain.push(await inTransactions(join(home, `baseline-${round}.db`)));
     }
     await flow.close();

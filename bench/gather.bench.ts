@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { agent, fleet, type GatherOptions, type RunningFleet } from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { AskAgents, AskMembers, askModel, type Plain, plainCalls } from './gather/calls.ts';
+import { AskAgents, AskMembers, askModel, type CallLatencies, plainCalls } from './gather/calls.ts';
 
 const ROUNDS = 5;
 const MEMBERS = Number(process.env.MEMBERS ?? 3_000);
@@ -27,7 +27,7 @@ export default async function gatherBench(): Promise<readonly Measurement[]> {
     const members = fork(new URL('gather/members.ts', import.meta.url), [home, `${port}`, `${MEMBERS}`]);
     children.push(members);
     await messageFrom(members);
-    const inMembers = (path: string): Promise<Plain> => (members.send(path), messageFrom(members));
+    const inMembers = (path: string): Promise<CallLatencies> => (members.send(path), messageFrom(members));
     return [
       ...(await compare(`${MEMBERS.toLocaleString('en-US')} joined members`, app, AskMembers, inMembers)),
       ...(await compare(`${AGENTS.length} agents of the fleet`, app, AskAgents, (path) => plainCalls(port, path, AGENTS))),
@@ -43,7 +43,7 @@ async function compare(
   who: string,
   app: RunningFleet,
   contract: typeof AskMembers,
-  plain: (path: string) => Promise<Plain>,
+  plain: (path: string) => Promise<CallLatencies>,
 ): Promise<Measurement[]> {
   const warmUp = (): Promise<unknown> => app.mesh.gather(contract, { path: '/warm/0' });
   const gather = async (path: string, options: GatherOptions<string>): Promise<{ ms: number; extra: number }> => {

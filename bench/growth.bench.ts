@@ -46,7 +46,7 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
     if (only !== undefined) return await measureRetention(node, top, bin, Number(only));
     const small = await probeAfter(0, SMALL);
     const large = await probeAfter(SMALL, LARGE);
-    const grown = (name: string, unit: string, key: keyof Probe): Measurement => ({
+    const growthRow = (name: string, unit: string, key: keyof Probe): Measurement => ({
       name: `${name} after 1,000,000 messages`,
       unit,
       samples: large.map((probe) => probe[key]),
@@ -56,9 +56,9 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
     const started = await phase('waiting', 'wait', WAITING);
     const reopened = await phase('waiting', 'open');
     return [
-      grown('Reopening', 'ms', 'openMs'),
-      grown('Memory once reopened', 'MB', 'rssMb'),
-      grown('`skein explain`', 'ms', 'explainMs'),
+      growthRow('Reopening', 'ms', 'openMs'),
+      growthRow('Memory once reopened', 'MB', 'rssMb'),
+      growthRow('`skein explain`', 'ms', 'explainMs'),
       { name: 'Memory with 100,000 waiting handlers', unit: 'MB', samples: [started.rssMb], target: { value: 300 } },
       { name: 'The same once reopened', unit: 'MB', samples: [reopened.rssMb], target: { value: 300 } },
       ...(await measureRetention(node, top, bin, RETAINED)),

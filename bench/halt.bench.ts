@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { HaltRegister, openOperator } from '../src/runtime/embedded/index.ts';
 import { sound, tell } from '../test/platform/halt/leases.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import type { Over, Parked } from './halt/agents.ts';
+import type { CommitSummary, Parked } from './halt/agents.ts';
 
 const AGENTS = 30_000;
 const HALTS = 30; // with the resumes 60 orders in half a minute; some more, and the rule against stolen keys freezes everything
@@ -32,12 +32,12 @@ async function until(holds: () => boolean): Promise<void> {
   }
 }
 
-function told(child: ChildProcess): Promise<string> {
+function nextOutput(child: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
-    const gone = (code: number | null): void => reject(new Error(`it ended with ${code}`));
-    child.once('exit', gone);
+    const onExit = (code: number | null): void => reject(new Error(`it ended with ${code}`));
+    child.once('exit', onExit);
     child.stdout!.once('data', (chunk: Buffer) => {
-      child.off('exit', gone);
+      child.off('exit', onExit);
       resolve(chunk.toString().split('\n')[0]!);
     });
   });
@@ -69,10 +69,10 @@ export default async function haltBench(): Promise<Measurement[]> {
   };
   try {
     const agents = start('./halt/agents.ts', [home, String(AGENTS)]);
-    await told(agents);
+    await nextOutput(agents);
     const ask = async <T>(what: 'park' | 'over'): Promise<T> => {
       agents.stdin!.write(`${what}\n`);
-      return JSON.parse(await told(agents)) as T;
+      return JSON.parse(await nextOutput(agents)) as T;
     };
     const durable: number[] = [];
     const acknowledged: number[] = [];
@@ -96,7 +96,7 @@ export default async function haltBench(): Promise<Measurement[]> {
       const { stopped, left } = register.acknowledged(epoch).find(({ who }) => who === 'mesh')!;
       if (stopped[0] !== `${AGENTS} agents of mesh` || left.length > 0)
         throw new Error(`not everybody stopped: ${left.join(', ')}`);
-      const { committed, last } = await ask<Over>('over');
+      const { committed, last } = await ask<CommitSummary>('over');
       if (last > at) late += committed;
       write(epoch);
       // oxlint-enable no-await-in-loop
@@ -114,15 +114,15 @@ export default async function haltBench(): Promise<Measurement[]> {
       const request = { record: join(cwd, 'p.jsonl'), sockets: join(home, 's'), halt: path, cwd, argv, report: false };
       const host = start('../test/platform/halt/host.ts', [JSON.stringify(request)]);
       // oxlint-disable-next-line no-await-in-loop -- one host after another
-      await told(host);
+      await nextOutput(host);
       const began = performance.now();
       const epoch = write(null);
-      const live = (): boolean => {
+      const hasLiveProcess = (): boolean => {
         const lines = execFileSync('ps', ['-axww', '-o', 'stat=,args='], { encoding: 'utf8' }).split('\n');
         return lines.some((line) => line.endsWith(`sleep ${slept}`) && !line.startsWith('Z'));
       };
       // oxlint-disable-next-line no-await-in-loop -- as above
-      await until(() => !live());
+      await until(() => !hasLiveProcess());
       hung.push(performance.now() - began);
       write(epoch);
       host.kill('SIGKILL');

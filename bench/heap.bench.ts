@@ -30,16 +30,16 @@ export default async function heapBench(): Promise<readonly Measurement[]> {
     limited.push(await withServer({}, measurePipeline));
     unlimited.push(await withServer({ nodeFlags: [NO_LIMITS] }, measurePipeline));
   }
-  const beside = (name: string, unit: string, key: keyof Round): Measurement => ({
+  const rowWithBaseline = (name: string, unit: string, key: keyof Round): Measurement => ({
     name,
     unit,
     samples: limited.map((round) => round[key]),
     baseline: { name: 'no limits', samples: unlimited.map((round) => round[key]) },
   });
   return [
-    { ...beside('Throughput of the pipeline', 'items/s', 'itemsPerSecond'), better: 'higher' },
-    beside('CPU time per item', 'ms', 'cpuMs'),
-    beside('Peak memory of the pipeline', 'MB', 'peakMb'),
+    { ...rowWithBaseline('Throughput of the pipeline', 'items/s', 'itemsPerSecond'), better: 'higher' },
+    rowWithBaseline('CPU time per item', 'ms', 'cpuMs'),
+    rowWithBaseline('Peak memory of the pipeline', 'MB', 'peakMb'),
     ...(await withServer({ module: join(import.meta.dirname, 'heap/fleet.ts') }, measureWaiting)),
   ];
 }

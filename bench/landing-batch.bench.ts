@@ -20,7 +20,7 @@ const RATES: readonly (readonly [percent: number, target: number])[] = [
 ];
 
 /** Which of the changes are bad; exactly as many as the rate says, at places that the seed draws. */
-function badOnes(seed: number, percent: number): boolean[] {
+function drawBadChanges(seed: number, percent: number): boolean[] {
   const random = seededRandom(`bench/landing-batch/${seed}`);
   const bad = Array.from({ length: CHANGES }, (_, i) => i < (CHANGES * percent) / 100);
   for (let i = CHANGES - 1; i > 0; i--) {
@@ -31,7 +31,7 @@ function badOnes(seed: number, percent: number): boolean[] {
 }
 
 /** Check runs per change with the landing queue. */
-function ours(seed: number, bad: readonly boolean[]): number {
+function checksWithQueue(seed: number, bad: readonly boolean[]): number {
   const plan: Plan = {
     ...PLAN,
     agents: [agentSpec('honest')],
@@ -51,7 +51,7 @@ function ours(seed: number, bad: readonly boolean[]): number {
 }
 
 /** A batch is checked; a red one of several is split, and both halves are checked the same way. */
-function halved(bad: readonly boolean[], size: number): number {
+function checksWithBisection(bad: readonly boolean[], size: number): number {
   const check = (part: readonly boolean[]): number => {
     if (part.length === 1 || !part.includes(true)) return 1;
     const half = part.length >> 1;
@@ -64,14 +64,15 @@ function halved(bad: readonly boolean[], size: number): number {
 
 export default function bench(): Measurement[] {
   return RATES.map(([percent, target]) => {
-    const all = Array.from({ length: SEEDS }, (_, seed) => badOnes(seed, percent));
-    const [best] = SIZES.map((size) => ({ name: `batches of ${size}`, samples: all.map((bad) => halved(bad, size)) })).toSorted(
-      (a, b) => mean(a.samples) - mean(b.samples),
-    );
+    const all = Array.from({ length: SEEDS }, (_, seed) => drawBadChanges(seed, percent));
+    const [best] = SIZES.map((size) => ({
+      name: `batches of ${size}`,
+      samples: all.map((bad) => checksWithBisection(bad, size)),
+    })).toSorted((a, b) => mean(a.samples) - mean(b.samples));
     return {
       name: `Check runs per change, ${percent} % of the changes fail`,
       unit: '',
-      samples: all.map((bad, seed) => ours(seed, bad)),
+      samples: all.map((bad, seed) => checksWithQueue(seed, bad)),
       baseline: best!,
       target: { value: target },
     };

@@ -18,7 +18,7 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 const MB = 2 ** 20;
 
 export default async function limitsBench(): Promise<Measurement[]> {
-  return [...(await wardenRows()), ...inputRows(), ...frameRows()];
+  return [...(await supervisorRows()), ...inputRows(), ...frameRows()];
 }
 
 function timed<T>(inputs: readonly T[], run: (input: T) => unknown): number[] {
@@ -68,7 +68,7 @@ function frameRows(): Measurement[] {
   ];
 }
 
-async function wardenRows(): Promise<Measurement[]> {
+async function supervisorRows(): Promise<Measurement[]> {
   const place = world('limits');
   const { record, sockets } = place;
   const warden = await connectSupervisor({ run: '1', record, sockets, graceMs: 200, onRestart: () => {} });

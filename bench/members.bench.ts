@@ -207,10 +207,10 @@ async function idleBytes(cluster: Cluster): Promise<number> {
 
 async function act(cluster: Cluster, workload: Workload, outcomes: 'all' | 'exceptions' = 'all'): Promise<ActRound> {
   const options = { quorum: QUORUM, windowMs: WINDOW_MS, marginMs: MARGIN_MS, outcomes };
-  const carried = (): number => cluster.relays.reduce((sum, relay) => sum + relay.bytes(), 0);
-  const before = carried();
+  const relayedBytes = (): number => cluster.relays.reduce((sum, relay) => sum + relay.bytes(), 0);
+  const before = relayedBytes();
   const { sentAt, at, committed } = await order(cluster.root, 'act', { workload, options });
-  const sectorBytes = Math.round((carried() - before) / LINKS.length);
+  const sectorBytes = Math.round((relayedBytes() - before) / LINKS.length);
   const round = await roundOf(cluster, sentAt, at);
   if (round.acted !== committed) throw new Error(`${committed} commits were reported, but ${round.acted} members acted`);
   return { ...round, sectorBytes };

@@ -18,7 +18,7 @@ import type { Crypto } from '../src/core/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
 import { HybridClock } from '../src/core/structures/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { BATCH, cpu, makeRecord, NOW, squeezed } from './memory/workload.ts';
+import { BATCH, cpu, makeRecord, NOW, brotliBytes } from './memory/workload.ts';
 
 const RECORDS = 20_000;
 const ROUNDS = 7;
@@ -31,7 +31,7 @@ interface Figures {
   readonly apply: number;
   readonly read: number;
   readonly bytes: number;
-  readonly squeezed: number;
+  readonly brotliBytes: number;
 }
 
 function scopeOf(crypto: Crypto, sealed: boolean, hasKey: boolean): Scope {
@@ -76,7 +76,13 @@ function measure(crypto: Crypto, sealed: boolean, reads: boolean): Figures {
     for (const dot of dots) if ((to.read(dot) === null) === reads) throw new Error('the wrong ones can read it');
   });
   const each = (total: number): number => total / RECORDS;
-  return { write: each(write), apply: each(apply), read: each(read), bytes: each(delta.length), squeezed: each(squeezed(delta)) };
+  return {
+    write: each(write),
+    apply: each(apply),
+    read: each(read),
+    bytes: each(delta.length),
+    brotliBytes: each(brotliBytes(delta)),
+  };
 }
 
 export default async function memoryEncryptionBench(): Promise<readonly Measurement[]> {
@@ -99,6 +105,6 @@ export default async function memoryEncryptionBench(): Promise<readonly Measurem
     row('Apply it as a relay', 'µs', 'relay', 'apply'),
     row('Read it', 'µs', 'sealed', 'read'),
     row('Size', 'B', 'sealed', 'bytes'),
-    row('Size after Brotli', 'B', 'sealed', 'squeezed'),
+    row('Size after Brotli', 'B', 'sealed', 'brotliBytes'),
   ];
 }

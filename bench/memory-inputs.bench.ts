@@ -50,7 +50,7 @@ class Stopwatch {
 }
 
 /** What happens to three hosts in some weeks. The room of each is watched, whatever the others do. */
-async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: number): Promise<void> {
+async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: number): Promise<void> {
   const random = seededRandom('memory inputs');
   const [a, b] = net.hosts as [MemoryHost, MemoryHost, MemoryHost];
   const [ann, bob, cid] = ['ann', 'bob', 'cid'].map((name) => `agent:test/${name}`) as [string, string, string];
@@ -59,7 +59,7 @@ async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: 
     net.wire.length = 0; // what a test looks at
     for (const host of net.hosts) host.audits.length = 0;
   };
-  const say = <T>(host: MemoryHost, agent: string, contract: Contract<T>, data: T): string => {
+  const sendAsAgent = <T>(host: MemoryHost, agent: string, contract: Contract<T>, data: T): string => {
     const answer = host.say(agent, contract, data);
     if (!answer.ok) throw new Error(`${contract.type}: ${answer.message}`);
     if (random.below(64) === 0) run(1);
@@ -67,7 +67,7 @@ async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: 
   };
   const federate = (name: string, agents: readonly string[]): string => {
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
-    return say(a, ann, memory.FederateIntent, { name, members, trust: DEFAULT_TRUST, sealed: 'all' });
+    return sendAsAgent(a, ann, memory.FederateIntent, { name, members, trust: DEFAULT_TRUST, sealed: 'all' });
   };
 
   await watch.next('a federation of 200 hosts');
@@ -77,20 +77,20 @@ async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: 
     const key = i.toString(16).padStart(64, 'a');
     const box = hex(crypto.agreementKeyPair(crypto.hash(utf8(agent))).publicKey);
     const admit = { agent, host: `host:test/m${i}`, key, box, role: 'member', trust: 500, region: null } as const;
-    say(a, ann, memory.GovernIntent, { federation: large, change: { admit } });
+    sendAsAgent(a, ann, memory.GovernIntent, { federation: large, change: { admit } });
     run(10);
   }
-  say(a, ann, memory.GovernIntent, { federation: large, change: { revoke: crowd[7]! } });
+  sendAsAgent(a, ann, memory.GovernIntent, { federation: large, change: { revoke: crowd[7]! } });
   run(DAY);
 
   await watch.next('learning');
   const federation = federate('fleet', [bob, cid]);
   const scope = `collective/${federation}`;
-  say(b, bob, memory.JoinIntent, { federation, role: 'member', via: a.address });
+  sendAsAgent(b, bob, memory.JoinIntent, { federation, role: 'member', via: a.address });
   run(1000);
   net.cut.add('0-1');
   const ids: string[] = [];
-  while (ids.length < memories) ids.push(say(a, ann, memory.LearnIntent, { scope, ...saying(random, ids) }));
+  while (ids.length < memories) ids.push(sendAsAgent(a, ann, memory.LearnIntent, { scope, ...randomLearnRequest(random, ids) }));
   await watch.next('first sync');
   net.cut.clear();
   run(DAY / 4);
@@ -98,10 +98,10 @@ async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: 
 
   await watch.next('recall and evidence');
   for (let i = 0; i < memories / 10; i++) {
-    say(b, bob, memory.VerifyIntent, { id: ids[i]!, holds: i % 7 > 0, check: 'read again' });
+    sendAsAgent(b, bob, memory.VerifyIntent, { id: ids[i]!, holds: i % 7 > 0, check: 'read again' });
     if (i % 100 > 0) continue;
-    say(b, bob, memory.RecallIntent, { text: 'what is known' });
-    say(b, bob, memory.ContextIntent, { text: 'what is known', tokens: 4000 });
+    sendAsAgent(b, bob, memory.RecallIntent, { text: 'what is known' });
+    sendAsAgent(b, bob, memory.ContextIntent, { text: 'what is known', tokens: 4000 });
     const said = { scope, type: 'semantic', text: 'what is known', author: ann, status: 'observed', contested: false } as const;
     const found = ids.slice(i, i + 100).map((id) => ({ ...said, id, confidence: 500, at: a.now, why: 'it has the words' }));
     if (!memory.RecalledEvent.check({ found, gaps: [] })) throw new Error('the room takes this for no answer');
@@ -113,44 +113,44 @@ async function live(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: 
   net.cut.add('0-1');
   const anyOf = (): string => ids[random.below(ids.length - 100)]!;
   for (let i = 0; i < memories / 100; i++) {
-    say(a, ann, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
-    say(b, bob, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
+    sendAsAgent(a, ann, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
+    sendAsAgent(b, bob, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
     const answers = { scope, text: `seen ${i}`, subject: 'the build', relation: 'is', object: `${i}` };
-    say(i % 2 === 0 ? a : b, i % 2 === 0 ? ann : bob, memory.LearnIntent, answers);
+    sendAsAgent(i % 2 === 0 ? a : b, i % 2 === 0 ? ann : bob, memory.LearnIntent, answers);
   }
-  for (const id of ids.slice(-50)) say(a, ann, memory.RetractIntent, { id });
-  for (const id of ids.slice(-100, -50)) say(a, ann, memory.EraseIntent, { id });
+  for (const id of ids.slice(-50)) sendAsAgent(a, ann, memory.RetractIntent, { id });
+  for (const id of ids.slice(-100, -50)) sendAsAgent(a, ann, memory.EraseIntent, { id });
   for (let i = 0; i < 10; i++)
-    say(a, ann, memory.LearnIntent, { scope, text: `sum ${i}`, sources: ids.slice(i * 64, i * 64 + 64) });
+    sendAsAgent(a, ann, memory.LearnIntent, { scope, text: `sum ${i}`, sources: ids.slice(i * 64, i * 64 + 64) });
   net.cut.clear();
   run(DAY / 4);
 
   await watch.next('consolidation');
-  say(a, ann, memory.ConsolidateIntent, { scope });
+  sendAsAgent(a, ann, memory.ConsolidateIntent, { scope });
   run(DAY / 4);
   await watch.next('a newcomer, and a new key');
-  say(net.hosts[2]!, cid, memory.JoinIntent, { federation, role: 'member', via: a.address });
+  sendAsAgent(net.hosts[2]!, cid, memory.JoinIntent, { federation, role: 'member', via: a.address });
   run(DAY / 4);
-  say(a, ann, memory.GovernIntent, { federation, change: { rekey: true } });
+  sendAsAgent(a, ann, memory.GovernIntent, { federation, change: { rekey: true } });
   run(DAY / 4);
 
   await watch.next('cutting, and eviction of who is away');
   net.cut.add('0-2').add('1-2');
   for (let day = 0; day < 12; day++) {
-    say(a, ann, memory.LearnIntent, { scope, ...saying(random, ids) });
+    sendAsAgent(a, ann, memory.LearnIntent, { scope, ...randomLearnRequest(random, ids) });
     run(DAY);
   }
   await watch.next('who was away is back');
   net.cut.clear();
   run(DAY);
   await watch.next('one is thrown out');
-  say(a, ann, memory.GovernIntent, { federation, change: { revoke: bob } });
+  sendAsAgent(a, ann, memory.GovernIntent, { federation, change: { revoke: bob } });
   run(DAY / 4);
   await watch.next('done');
 }
 
 /** Of ten memories one answers a question that has one answer, one follows from another, and one says what was said before. */
-function saying(random: Random, ids: readonly string[]): memory.LearnRequest {
+function randomLearnRequest(random: Random, ids: readonly string[]): memory.LearnRequest {
   const { text, subject, relation, object, tags } = makeRecord(random);
   const what = random.below(10);
   const known = ids.length > 0 ? ids[random.below(ids.length)]! : null;
@@ -167,7 +167,7 @@ export default async function memoryInputs(): Promise<readonly Measurement[]> {
   const round = async (memories: number): Promise<readonly number[]> => {
     const net = new MemoryNet(3, { syncEvery: DAY / 8, retention: DAY, evictAfter: 3 * DAY }, 'inputs', crypto);
     const watch = new Stopwatch(net);
-    await live(crypto, net, watch, memories);
+    await runWorkload(crypto, net, watch, memories);
     return watch.samples;
   };
   await round(WARM_UP);

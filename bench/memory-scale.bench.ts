@@ -66,7 +66,7 @@ export default async function memoryScaleBench(): Promise<readonly Measurement[]
 
 function compared({ count, probes, filled, perSecond, disk }: Size, small: Size, hasTargets: boolean): readonly Measurement[] {
   const baseline = `with ${small.count}`;
-  const grown = (name: string, unit: string, key: keyof Probe, isBounded = hasTargets): Measurement => ({
+  const growthRow = (name: string, unit: string, key: keyof Probe, isBounded = hasTargets): Measurement => ({
     name: `${name} with ${count} memories`,
     unit,
     samples: probes.map((probe) => probe[key]),
@@ -74,10 +74,10 @@ function compared({ count, probes, filled, perSecond, disk }: Size, small: Size,
     ...(isBounded ? { target: { ratio: 1.5 } } : {}),
   });
   return [
-    grown('CPU time of reopening', 'ms', 'openMs'),
-    grown('CPU time of `skein memory recall`', 'ms', 'recallMs'),
-    grown('CPU time of the first `learn`', 'ms', 'learnMs', false),
-    grown('RSS after reopening, recall and `learn`', 'MB', 'rssMb'),
+    growthRow('CPU time of reopening', 'ms', 'openMs'),
+    growthRow('CPU time of `skein memory recall`', 'ms', 'recallMs'),
+    growthRow('CPU time of the first `learn`', 'ms', 'learnMs', false),
+    growthRow('RSS after reopening, recall and `learn`', 'MB', 'rssMb'),
     {
       name: `Disk per byte of text with ${count} memories`,
       unit: 'B',

@@ -34,12 +34,12 @@ import {
   collect,
   cpu,
   type Edit,
-  type Made,
+  type SampleRecord,
   makeEdit,
   makeRecord,
   NOW,
   type Pending,
-  squeezed,
+  brotliBytes,
 } from './memory/workload.ts';
 
 const RECORDS = 100_000;
@@ -79,12 +79,12 @@ function replica(crypto: Crypto, n: number, keys: KeyPair = crypto.keyPair(new U
   return { scope: opened.scope, writer: writer.writer };
 }
 
-function must<T extends { readonly ok: boolean }>(of: T): Extract<T, { ok: true }> {
+function assertOk<T extends { readonly ok: boolean }>(of: T): Extract<T, { ok: true }> {
   if (!of.ok) throw new Error(`a step of the bench was refused: ${JSON.stringify(of)}`);
   return of as Extract<T, { ok: true }>;
 }
 
-const createChanges = (made: Made) => Object.entries(made).map(([field, set]) => ({ field, set }));
+const createChanges = (made: SampleRecord) => Object.entries(made).map(([field, set]) => ({ field, set }));
 const editChanges = ({ text: words, confidence }: Edit) => [
   { field: 'text', set: words },
   { field: 'confidence', set: confidence },
@@ -120,7 +120,7 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
     const changes = records.slice(from, from + 10_000).map(createChanges);
     const spent = cpu(() => {
       for (const [i, each] of changes.entries()) {
-        ids.push(must(a.writer.create(each, NOW + from + i)).record);
+        ids.push(assertOk(a.writer.create(each, NOW + from + i)).record);
         if (i % BATCH === BATCH - 1) a.writer.sign();
       }
       a.writer.sign();
@@ -143,7 +143,7 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   const edit = (to: Replica, edits: readonly Pending[], at: number): number =>
     cpu(() => {
       for (const [i, each] of edits.entries()) {
-        must(to.writer.update(local(to, each.record), editChanges(each.edit), at + i));
+        assertOk(to.writer.update(local(to, each.record), editChanges(each.edit), at + i));
         if (i % BATCH === BATCH - 1) to.writer.sign();
       }
       to.writer.sign();
@@ -153,7 +153,7 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   edit(b, editsB, NOW + 1e6);
 
   /** A sync each way: its CPU, and what went over the line. */
-  const meet = (): {
+  const syncBothWays = (): {
     readonly spent: number;
     readonly sent: readonly { readonly asked: number; readonly delta: Uint8Array }[];
   } => {
@@ -165,17 +165,17 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
         [b, a],
       ] as const) {
         const wants = frontier(to.scope);
-        const { delta } = must(answerRequest(from.scope, wants));
+        const { delta } = assertOk(answerRequest(from.scope, wants));
         applyDelta(to.scope, delta, NOW * 1.5);
         sent.push({ asked: wants.length, delta });
       }
     });
     return { spent, sent };
   };
-  const { spent: sync, sent } = meet();
+  const { spent: sync, sent } = syncBothWays();
   const raw = sent.reduce((sum, { asked, delta }) => sum + asked + delta.length, 0);
-  const compressed = sent.reduce((sum, { asked, delta }) => sum + asked + squeezed(delta), 0);
-  const equal = must(compareHeads(a.scope, headCells(b.scope, 1))).equal;
+  const compressed = sent.reduce((sum, { asked, delta }) => sum + asked + brotliBytes(delta), 0);
+  const equal = assertOk(compareHeads(a.scope, headCells(b.scope, 1))).equal;
   const contested = ids.filter((id) => {
     const view = a.scope.read(id)!;
     return view.fields.get('text')!.contested && view.fields.get('confidence')!.contested;
@@ -185,12 +185,13 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   const idle = sessionBytes(a.scope, b.scope);
   next('recall');
   const recalls = await recallTimes(random);
-  const few = (edits: readonly Pending[]): Pending[] =>
+  const limitToAutomergeRecords = (edits: readonly Pending[]): Pending[] =>
     edits.map((each) => ({ ...each, record: each.record % AUTOMERGE_RECORDS }));
   const peers = [
     (next('Yjs'), yjsPeer(records, editsA, editsB)),
     (next('Loro'), loroPeer(records, editsA, editsB)),
-    (next('Automerge'), automergePeer(records.slice(0, AUTOMERGE_RECORDS), few(editsA), few(editsB))),
+    (next('Automerge'),
+    automergePeer(records.slice(0, AUTOMERGE_RECORDS), limitToAutomergeRecords(editsA), limitToAutomergeRecords(editsB))),
   ];
   return [
     {

@@ -35,7 +35,7 @@ async function heldBytes(): Promise<number> {
 }
 
 /** In a function of its own, or the mesh is held for ever. */
-async function heldWith(agents: number): Promise<number> {
+async function heldBytesWithAgents(agents: number): Promise<number> {
   const mesh = await openMesh({ agents });
   await after(IDLE_MS);
   const held = await heldBytes();
@@ -45,8 +45,8 @@ async function heldWith(agents: number): Promise<number> {
 
 /** Without what a mesh costs whatever its size, such as columns as long as it may grow. */
 async function bytesOfAgent(): Promise<number> {
-  const small = await heldWith(300);
-  return Math.max(0, ((await heldWith(AGENTS)) - small) / AGENTS);
+  const small = await heldBytesWithAgents(300);
+  return Math.max(0, ((await heldBytesWithAgents(AGENTS)) - small) / AGENTS);
 }
 
 function cpuSeconds(since: NodeJS.CpuUsage): number {

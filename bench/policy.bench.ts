@@ -50,7 +50,7 @@ const cpuSeconds = (): number => {
   return (user + system) / 1e6;
 };
 
-const must = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string }): T => {
+const assertOk = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string }): T => {
   if (!read.ok) throw new Error(read.problem);
   return read.value;
 };
@@ -100,11 +100,11 @@ export default async function policyBench(): Promise<Measurement[]> {
     };
   });
   const requests = json.map((each): PolicyRequest => ({
-    principal: must(readEntityRef(each.principal)),
-    action: must(readEntityRef(each.action)),
-    resource: must(readEntityRef(each.resource)),
-    context: must(readRecord(each.context)),
-    entities: new EntityStore(must(readEntities(each.entities)), index.actions),
+    principal: assertOk(readEntityRef(each.principal)),
+    action: assertOk(readEntityRef(each.action)),
+    resource: assertOk(readEntityRef(each.resource)),
+    context: assertOk(readRecord(each.context)),
+    entities: new EntityStore(assertOk(readEntities(each.entities)), index.actions),
   }));
 
   const reference = engine.reference(parsed.policies);

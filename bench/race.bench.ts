@@ -10,7 +10,7 @@ const AWAITS = 200_000;
 const Job = defineContract('job', Type.Number(), { result: Type.Number() });
 
 /** An agent that returns the microseconds that each `await` takes after `before`. */
-function awaiting(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'waitForSignal'>) => Promise<unknown>): Agent {
+function awaitTimingAgent(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'waitForSignal'>) => Promise<unknown>): Agent {
   return agent('work', { offers: [Job] }, async (count, ctx) => {
     await before(ctx);
     const began = performance.now(); // skein-ignore
@@ -20,9 +20,9 @@ function awaiting(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'waitForSi
   });
 }
 
-const plain = awaiting((ctx) => ctx.sleep(1));
-const raced = awaiting((ctx) => ctx.race({ stop: ctx.waitForSignal('stop'), late: ctx.sleep(1) }));
-const inferred = awaiting((ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(1)]));
+const plain = awaitTimingAgent((ctx) => ctx.sleep(1));
+const raced = awaitTimingAgent((ctx) => ctx.race({ stop: ctx.waitForSignal('stop'), late: ctx.sleep(1) }));
+const inferred = awaitTimingAgent((ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(1)]));
 const mapped = agent('work', { offers: [Job], timeoutMs: Infinity }, async (count, ctx) => {
   const began = performance.now(); // skein-ignore
   const items = Array.from({ length: count }, (_, n) => n);

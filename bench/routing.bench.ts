@@ -13,16 +13,16 @@ const SERVERS = 8;
 
 const requests = conversations(join(process.env.SKEIN_VECTORS ?? '.', 'traces/mooncake-conversation.jsonl'));
 
-function by(rule: (replicas: readonly Replica[]) => Policy): Outcome {
+function simulatePolicy(rule: (replicas: readonly Replica[]) => Policy): Outcome {
   const replicas = Array.from({ length: SERVERS }, () => new Replica(CACHE_BLOCKS));
   return play(requests, replicas, rule(replicas));
 }
 
 export default function routingBench(): readonly Measurement[] {
-  const skein = by(() => ours(SERVERS, CACHE_BLOCKS));
-  const robin = by(roundRobin);
-  const sglang = by(threshold);
-  const misconfigured = by(() => ours(SERVERS, 100 * CACHE_BLOCKS));
+  const skein = simulatePolicy(() => ours(SERVERS, CACHE_BLOCKS));
+  const robin = simulatePolicy(roundRobin);
+  const sglang = simulatePolicy(threshold);
+  const misconfigured = simulatePolicy(() => ours(SERVERS, 100 * CACHE_BLOCKS));
   const latency = (name: string, outcome: Outcome, baseline: string, other: Outcome, ratio: number): Measurement => ({
     name,
     unit: 's',

@@ -33,7 +33,7 @@ const price = agent('price', { inputs: [Item], outputs: [Priced], concurrency: 2
 const book = agent('book', { inputs: [Priced], outputs: [Done] }, (priced, ctx) => ctx.emit(Done, priced));
 export default fleet({ name: 'bench', agents: [split, price, book] });`;
 
-interface Up {
+interface RunningServer {
   readonly client: FleetClient;
   readonly url: string | null;
 }
@@ -44,7 +44,7 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
   const stops: (() => Promise<unknown>)[] = [];
   let exports = 0;
   const collector = createServer((request, response) => request.resume().on('end', () => response.end(() => (exports += 1))));
-  const up = async (name: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Up> => {
+  const up = async (name: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<RunningServer> => {
     const home = join(directory, name);
     const log = join(directory, `${name}.log`);
     const child = spawn(process.execPath, [program, 'up', 'fleet.mjs', '--home', home, ...args], {
@@ -57,7 +57,7 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
     for (; child.exitCode === null; await sleep(50)) {
       const started = /^.*"event":"started".*\n/m.exec(readFileSync(log, 'utf8'))?.[0];
       if (started !== undefined)
-        return { client: await connectFleet({ home }), url: (JSON.parse(started) as Pick<Up, 'url'>).url };
+        return { client: await connectFleet({ home }), url: (JSON.parse(started) as Pick<RunningServer, 'url'>).url };
     }
     throw new Error(`skein up has ended: ${readFileSync(log, 'utf8')}`);
   };
@@ -71,7 +71,7 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
       OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
       OTEL_TRACES_SAMPLER_ARG: '0.1',
     });
-    const samples = new Map<Up, number[]>([observed, plain].map((one) => [one, []]));
+    const samples = new Map<RunningServer, number[]>([observed, plain].map((one) => [one, []]));
     for (let round = 0; round <= rounds; round++)
       for (const one of round % 2 === 0 ? [observed, plain] : [plain, observed]) {
         const rate = await measure(one, inputs);
@@ -97,7 +97,7 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
 }
 
 /** The console is open only during its own fleet's round, so that it does not slow the baseline. */
-async function measure({ client, url }: Up, inputs: number): Promise<number> {
+async function measure({ client, url }: RunningServer, inputs: number): Promise<number> {
   const closed = new AbortController();
   for (const path of url === null ? [] : STREAMS) {
     const headers = { accept: 'text/event-stream', authorization: `Bearer ${TOKEN}` };

@@ -121,7 +121,7 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
     github.hourlyLimit = 1e9;
     for (const commit of github.branches.values()) github.status(commit, 'ci', 'success');
     const large = await afterMerging(ALL);
-    const grown = (name: string, key: keyof typeof small): Measurement => ({
+    const growthRow = (name: string, key: keyof typeof small): Measurement => ({
       name: `${name} after ${ALL.toLocaleString('en')} tickets`,
       unit: 'MB',
       samples: [large[key]],
@@ -134,9 +134,9 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
       { name: 'Memory while they wait', unit: 'MB', samples: [idleMb], target: { value: 200 } },
       { name: 'Requests while they wait', unit: 'per hour', samples: perMs('requests', 3_600_000), target: tenth },
       { name: 'GraphQL points while they wait', unit: 'per hour', samples: perMs('points', 3_600_000), target: tenth },
-      grown('Memory', 'memory'),
-      grown('Disk without history', 'disk'),
-      grown('History', 'history'),
+      growthRow('Memory', 'memory'),
+      growthRow('Disk without history', 'disk'),
+      growthRow('History', 'history'),
     ];
   } finally {
     service.kill();

@@ -17,7 +17,7 @@ import type { Repository } from './repository-set.ts';
 /** Changes the tree but no result, so that only the base is cached. */
 const EXTRA_DOCUMENT = 'BENCHMARK-NOTE.md';
 
-interface Ran {
+interface CommandResult {
   readonly stdout: string;
   readonly cpuSeconds: number;
   readonly wallMs: number;
@@ -129,7 +129,7 @@ async function runSkein(
   { directory, flags = [] }: Repository,
   env: NodeJS.ProcessEnv,
   ...more: string[]
-): Promise<Ran & Pick<CommitResult, 'document'>> {
+): Promise<CommandResult & Pick<CommitResult, 'document'>> {
   const ran = await run(['skein', 'check', '--json', ...flags, ...more], directory, env);
   return { ...ran, document: JSON.parse(ran.stdout) as CommitResult['document'] };
 }
@@ -154,7 +154,7 @@ async function runPlainly(
 }
 
 /** The shell's `times` reports the CPU time of everything that ran below it. */
-function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv): Promise<Ran> {
+function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv): Promise<CommandResult> {
   const startedAt = performance.now();
   const child = spawn('/bin/sh', ['-c', '"$@" 3>&-; times >&3', 'sh', ...argv], {
     cwd,

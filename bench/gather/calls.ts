@@ -4,12 +4,12 @@ import { text } from 'node:stream/consumers';
 import { type Contract, defineContract, Type } from '../../src/entry/index.ts';
 
 const Question = Type.Object({ path: Type.String() });
-type Asking = Contract<{ path: string }, string>;
-export const AskMembers: Asking = defineContract('ask-members', Question, { result: Type.String() });
-export const AskAgents: Asking = defineContract('ask-agents', Question, { result: Type.String() });
+type QuestionContract = Contract<{ path: string }, string>;
+export const AskMembers: QuestionContract = defineContract('ask-members', Question, { result: Type.String() });
+export const AskAgents: QuestionContract = defineContract('ask-agents', Question, { result: Type.String() });
 
 /** The milliseconds until that share of the calls had answered. */
-export interface Plain {
+export interface CallLatencies {
   readonly p95: number;
   readonly p99: number;
 }
@@ -24,7 +24,7 @@ export function askModel(port: number, path: string, member: string, signal: Abo
 }
 
 /** Makes all calls at once, and aborts the last percent. */
-export async function plainCalls(port: number, path: string, members: readonly string[]): Promise<Plain> {
+export async function plainCalls(port: number, path: string, members: readonly string[]): Promise<CallLatencies> {
   const p95 = Math.ceil((members.length * 95) / 100);
   const p99 = Math.ceil((members.length * 99) / 100);
   const times: number[] = [];

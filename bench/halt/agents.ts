@@ -15,14 +15,14 @@ export interface Parked {
   readonly ready: number;
   readonly target: number;
 }
-export interface Over {
+export interface CommitSummary {
   readonly committed: number;
   /** Host time, ms; 0: nobody did. */
   readonly last: number;
 }
 
 const mesh = await openMesh({ agents: Number(count), home, work: 'pace' });
-const say = (what: unknown): void => void process.stdout.write(`${JSON.stringify(what)}\n`);
+const printJson = (what: unknown): void => void process.stdout.write(`${JSON.stringify(what)}\n`);
 
 /** Most of them. After a resume the mesh needs a moment, and refuses until then. */
 async function park(): Promise<{ readonly operation: () => Promise<Told>; readonly parked: Parked }> {
@@ -40,17 +40,17 @@ async function park(): Promise<{ readonly operation: () => Promise<Told>; readon
   }
 }
 
-say('ready');
+printJson('ready');
 let present: (() => Promise<Told>) | undefined;
 for await (const line of createInterface({ input: process.stdin })) {
   if (line === 'park') {
     const { operation, parked } = await park();
     present = operation;
-    say(parked);
+    printJson(parked);
   } else {
     const { picture } = await present!();
     const last = picture?.offUs == null ? 0 : picture.target + picture.offUs.max / 1_000;
-    say({ committed: picture?.committed ?? 0, last } satisfies Over);
+    printJson({ committed: picture?.committed ?? 0, last } satisfies CommitSummary);
   }
 }
 await mesh.close();

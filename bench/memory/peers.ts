@@ -2,7 +2,7 @@
 import * as Automerge from '@automerge/automerge';
 import { LoroDoc, LoroMap } from 'loro-crdt';
 import * as Y from 'yjs';
-import { collect, cpu, type Edit, type Made, type Pending, squeezed } from './workload.ts';
+import { collect, cpu, type Edit, type SampleRecord, type Pending, brotliBytes } from './workload.ts';
 
 export interface PeerFigures {
   readonly name: string;
@@ -23,11 +23,11 @@ export interface PeerFigures {
 const TOGETHER = 64;
 const keyOf = (record: number): string => `record-${String(record).padStart(15, '0')}`;
 
-function* batches(records: readonly Made[]): Iterable<readonly [from: number, part: readonly Made[]]> {
+function* batches(records: readonly SampleRecord[]): Iterable<readonly [from: number, part: readonly SampleRecord[]]> {
   for (let from = 0; from < records.length; from += TOGETHER) yield [from, records.slice(from, from + TOGETHER)];
 }
 
-export function yjsPeer(records: readonly Made[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
+export function yjsPeer(records: readonly SampleRecord[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
   const a = new Y.Doc();
   let writes = 0;
   for (const [from, part] of batches(records)) {
@@ -80,7 +80,7 @@ export function yjsPeer(records: readonly Made[], editsA: readonly Pending[], ed
   };
 }
 
-export function loroPeer(records: readonly Made[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
+export function loroPeer(records: readonly SampleRecord[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
   const a = new LoroDoc();
   const map = a.getMap('records');
   let writes = 0;
@@ -135,11 +135,17 @@ export function loroPeer(records: readonly Made[], editsA: readonly Pending[], e
 type Doc = { records: Record<string, Record<string, unknown>> };
 
 /** Its edits are one transaction a side: each one alone costs a tenth of a second in a map of 100,000. */
-export function automergePeer(records: readonly Made[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
+export function automergePeer(
+  records: readonly SampleRecord[],
+  editsA: readonly Pending[],
+  editsB: readonly Pending[],
+): PeerFigures {
   // Plain strings would be texts that are edited together, and cost more.
-  const kept = (value: unknown): unknown => (typeof value === 'string' ? new Automerge.ImmutableString(value) : value);
-  const fields = (of: Made | Edit): Record<string, unknown> =>
-    Object.fromEntries(Object.entries(of).map(([field, value]) => [field, Array.isArray(value) ? value.map(kept) : kept(value)]));
+  const toImmutable = (value: unknown): unknown => (typeof value === 'string' ? new Automerge.ImmutableString(value) : value);
+  const fields = (of: SampleRecord | Edit): Record<string, unknown> =>
+    Object.fromEntries(
+      Object.entries(of).map(([field, value]) => [field, Array.isArray(value) ? value.map(toImmutable) : toImmutable(value)]),
+    );
   let a = Automerge.from<Doc>({ records: {} });
   const write = cpu(() => {
     a = Automerge.change(a, (doc) => {
@@ -155,7 +161,7 @@ export function automergePeer(records: readonly Made[], editsA: readonly Pending
     });
   a = edit(a, editsA);
   b = edit(b, editsB);
-  const meet = (): readonly Uint8Array[] => {
+  const syncBothWays = (): readonly Uint8Array[] => {
     const sent: Uint8Array[] = [];
     let ofA = Automerge.initSyncState();
     let ofB = Automerge.initSyncState();
@@ -178,8 +184,8 @@ export function automergePeer(records: readonly Made[], editsA: readonly Pending
   };
   let sent: readonly Uint8Array[] = [];
   collect();
-  const sync = cpu(() => (sent = meet()));
-  const idle = meet().reduce((sum, { length }) => sum + length, 0);
+  const sync = cpu(() => (sent = syncBothWays()));
+  const idle = syncBothWays().reduce((sum, { length }) => sum + length, 0);
   const conflictsKept = editsA.reduce((sum, { record }) => {
     const conflicts = Automerge.getConflicts(a.records[keyOf(record)]!, 'text');
     return sum + (Object.keys(conflicts ?? {}).length > 1 ? 2 : 0);
@@ -201,7 +207,7 @@ function sizes(sent: readonly Uint8Array[]): { readonly bytes: number; readonly 
   let compressed = 0;
   for (const each of sent) {
     bytes += each.length;
-    compressed += Math.min(each.length, squeezed(each));
+    compressed += Math.min(each.length, brotliBytes(each));
   }
   return { bytes, compressed };
 }

@@ -13,7 +13,7 @@ const WORDS = Array.from(
 );
 const text = (random: Random): string => Array.from({ length: 16 }, () => WORDS[random.below(WORDS.length)]!).join(' ');
 
-export interface Made {
+export interface SampleRecord {
   readonly type: string;
   readonly subject: string;
   readonly relation: string;
@@ -23,13 +23,13 @@ export interface Made {
   readonly createdAt: number;
   readonly tags: readonly string[];
 }
-export type Edit = Pick<Made, 'text' | 'confidence'>;
+export type Edit = Pick<SampleRecord, 'text' | 'confidence'>;
 export interface Pending {
   readonly record: number;
   readonly edit: Edit;
 }
 
-export function makeRecord(random: Random): Made {
+export function makeRecord(random: Random): SampleRecord {
   return {
     type: 'semantic',
     subject: `n${random.below(20_000)}`,
@@ -55,5 +55,5 @@ export function cpu(work: () => void): number {
   return user + system;
 }
 
-export const squeezed = (bytes: Uint8Array): number =>
+export const brotliBytes = (bytes: Uint8Array): number =>
   brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 5 } }).length;

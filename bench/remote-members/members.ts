@@ -10,7 +10,7 @@ const JOINING_MAX = 25;
 /** `performance.now()` is on the machine's monotonic clock too, and is cheaper to read. */
 const ORIGIN_MS = -performance.now() + machineMs();
 
-interface Joining {
+interface JoinSettings {
   readonly urls: readonly string[];
   readonly token: string;
   /** The number of this process's first member. */
@@ -34,7 +34,7 @@ function memoryStorage(): Member.KeyStorage {
 }
 
 const ORDERS = {
-  async join({ urls, token, first, sizes }: Joining): Promise<void> {
+  async join({ urls, token, first, sizes }: JoinSettings): Promise<void> {
     const number = (name: string): number => Number(name.slice(1));
     let count = 0;
     const connections = sizes.map((length) => Array.from({ length }, () => `m${first + count++}`)).entries();
