@@ -7,23 +7,23 @@ import { Desk, openMesh } from '../../src/entry/index.ts';
 import { HaltRegister, openOperator } from '../../src/runtime/embedded/index.ts';
 import { until } from '../runtime/supervisor/world.ts';
 
-it('says in its status that a halt is not acknowledged, and no more when it is', async ({ annotate }) => {
+it('status shows an alert until a halt is acknowledged', async ({ annotate }) => {
   await annotate('alerts are looked for every 10 s');
   const home = mkdtempSync(join(tmpdir(), 'skein-alerts-'));
   const mesh = await openMesh({ agents: 60, home });
   const operator = openOperator(join(home, 'operator.seed'));
   const register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });
-  const says = async (): Promise<string> =>
+  const readStatus = async (): Promise<string> =>
     (await new Desk(mesh).answer({ verb: 'status' })).says.map(({ text }) => text).join('\n');
   try {
     register.enter({ who: 'warden that hangs' });
     const order = { scope: 'agent/7', kind: 'halt', level: 'HALTED', names: null, share: 0, by: operator.name } as const;
     register.append({ ...order, reason: 'test', at: Date.now() }, operator.sign);
     await until('somebody is told', () => mesh.alerts.length > 0, 60_000);
-    expect(await says()).toContain('halt-not-acknowledged: a halt has not been acknowledged after 5 s (silent hosts: 1)');
+    expect(await readStatus()).toContain('halt-not-acknowledged: a halt has not been acknowledged after 5 s (silent hosts: 1)');
     register.acknowledge({ epoch: 1, who: 'warden that hangs', at: Date.now(), stopped: [], left: [], detail: '' });
     await until('it is over', () => mesh.alerts.length === 0, 60_000);
-    expect(await says()).not.toContain('alert');
+    expect(await readStatus()).not.toContain('alert');
   } finally {
     register.close();
     await mesh.close();

@@ -37,9 +37,7 @@ function ended(child: ChildProcess): Promise<number | null> {
 
 const landedIn = (top: string): string[] => git(top, 'log', '--format=%s', 'skein/1').split('\n').toSorted();
 
-it('a run that is backed up while it works is gone on with in another place, at whatever moment that was', async ({
-  annotate,
-}) => {
+it('a run that is backed up at any moment can be restored and resumed elsewhere', async ({ annotate }) => {
   await annotate('a real run, backed up several times and finished from each backup');
   const top = repository('backup-live', FILES);
   const tasks = TASKS.map((id) => `- [ ] ${id} (id: ${id}, claims: ${id}.txt)`).join('\n');
@@ -80,7 +78,7 @@ it('a run that is backed up while it works is gone on with in another place, at 
 });
 
 /** A `git` that kills whoever calls it the `n`th time, or with these words, before or after it did what it was asked. */
-function deadlyGit(call: number | string, when: 'before' | 'after'): string {
+function crashingGit(call: number | string, when: 'before' | 'after'): string {
   const directory = temporary('git');
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
   const count = join(directory, 'count');
@@ -98,7 +96,7 @@ ${when === 'before' ? kill : `${real} "$@"; ${kill}`}
   return directory;
 }
 
-it('a restore that is killed at any step has restored all of it or nothing, and can be done again', async ({ annotate }) => {
+it('a restore that is killed at any step is atomic and can be repeated', async ({ annotate }) => {
   await annotate('many processes, each killed at another call of git');
   const top = repository('backup-killed', FILES);
   const args = ['run', '-m', 'mend a', '--agent', 'echo after >> a.txt', '--check', 'sh check.sh', '--no-sandbox'];
@@ -115,7 +113,7 @@ it('a restore that is killed at any step has restored all of it or nothing, and 
         : (['before'] as const)) {
         const there = repository('killed', { 'x.txt': '' });
         if (withWork) expect((await skein(there, ['halt', 'venue/x'])).status).toBe(0);
-        const PATH = `${deadlyGit(n, when)}:${process.env.PATH}`;
+        const PATH = `${crashingGit(n, when)}:${process.env.PATH}`;
         const restoring = ['restore', file, ...(withWork ? ['--replace'] : [])];
         if (exitCodeWith(PATH, there, restoring) === null) wasKilled = true;
         const { runs } = (await skein(there, ['runs'])).document;
@@ -148,7 +146,7 @@ it('a restore that was killed between its two renames is finished by the next co
   expect((await skein(top, ['backup', file])).status).toBe(0);
   const there = repository('between', { 'x.txt': '' });
   expect((await skein(there, ['halt', 'venue/y'])).status).toBe(0);
-  const PATH = `${deadlyGit('update-ref refs/skein/restoring', 'after')}:${process.env.PATH}`;
+  const PATH = `${crashingGit('update-ref refs/skein/restoring', 'after')}:${process.env.PATH}`;
   expect(exitCodeWith(PATH, there, ['restore', file, '--replace'])).toBe(null);
   // Killed right after it counted: nothing is in its place yet.
   expect(existsSync(join(there, '.skein.restore', 'restoring'))).toBe(true);
@@ -161,7 +159,7 @@ it('a restore that was killed between its two renames is finished by the next co
   ).toEqual(['.skein', '.skein.before-1']);
 });
 
-it('a backup that is killed leaves no file of its name, and the next one clears what it left', async ({ annotate }) => {
+it('a killed backup leaves only temporary files, which the next backup removes', async ({ annotate }) => {
   await annotate('kills backups of 3,000 files');
   const top = repository('backup-cut', FILES);
   const blobs = join(top, '.skein', 'runs', '1', 'blobs', 'ab');

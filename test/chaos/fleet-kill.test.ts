@@ -15,7 +15,7 @@ const KILLS = Number(process.env.SKEIN_KILLS ?? scaled(4, 120));
 const FLEET = join(import.meta.dirname, '../fixtures/payment-fleet.ts');
 
 it(
-  'loses nothing acknowledged, runs no stored step again and asks for no approval twice',
+  'a killed fleet loses no acknowledged message and repeats no stored step or approval request',
   { timeout: 1_800_000 },
   async ({ annotate }) => {
     await annotate('kills a real process again and again');

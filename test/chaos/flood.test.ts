@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
-describe('too much of everything', () => {
-  it('an agent that prints 1 GB is ended at the bound', async ({ annotate }) => {
+describe('resource exhaustion', () => {
+  it('an agent that prints 1 GB is killed at the output limit', async ({ annotate }) => {
     await annotate('64 MiB pass through the warden before the bound');
     const top = repository('flood', { 'a.txt': 'a\n' });
     const agents = [shell('printer', 'echo b >> a.txt; yes "the same line of forty characters or so..." | head -c 1000000000')];
@@ -17,9 +17,7 @@ describe('too much of everything', () => {
     expect(git(top, 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'main'));
   });
 
-  it('a repository with a file of 100 MB is worked on, and the file is neither copied into the change nor lost', async ({
-    annotate,
-  }) => {
+  it('an existing 100 MB file is neither copied into a change nor lost', async ({ annotate }) => {
     await annotate('four checkouts of 100 MB');
     const top = repository('large', { 'a.txt': 'a\n' });
     const file = openSync(join(top, 'large.bin'), 'w');
@@ -35,9 +33,7 @@ describe('too much of everything', () => {
     expect(git(top, 'rev-parse', 'skein/1:large.bin')).toBe(git(top, 'rev-parse', 'main:large.bin'));
   });
 
-  it('an agent that makes a file of over 100 MiB is refused as too large, without the file in the repository', async ({
-    annotate,
-  }) => {
+  it('a change with a file over 100 MiB is rejected without adding the file to the repository', async ({ annotate }) => {
     await annotate('a whole run');
     const top = repository('swell', { 'a.txt': 'a\n' });
     const agents = [shell('sweller', 'echo b >> a.txt; head -c 104857601 /dev/zero > huge.bin')];
@@ -48,7 +44,7 @@ describe('too much of everything', () => {
     expect(Number(git(top, 'count-objects', '-v').match(/^size: (\d+)/m)![1])).toBeLessThan(1024);
   });
 
-  it('an agent that forks without end is ended with all its children', async ({ annotate }) => {
+  it('an agent that forks endlessly is killed with all its children', async ({ annotate }) => {
     await annotate('its time-out and the grace of 2 s');
     const top = repository('forks', { 'a.txt': 'a\n' });
     const agents = [

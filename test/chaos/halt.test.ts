@@ -20,14 +20,14 @@ const LONG = '97';
 const STARTS = Number(process.env['SKEIN_STARTS'] ?? scaled(4, 12));
 const START_MS = 4000; // from the first line of a command to its first agents, on a busy machine
 
-const sitting = (top: string, args: readonly string[], pace: string, end = '0'): Skein =>
+const startRun = (top: string, args: readonly string[], pace: string, end = '0'): Skein =>
   skein(top, args, { PACE: pace, END: end });
 /** In this process, for commands that only read or write the record of halts. */
 async function command(top: string, args: readonly string[]): Promise<{ code: number; document: unknown }> {
   const { code, stdout } = await typedHere(top, args);
   return { code, document: JSON.parse(stdout) };
 }
-const twoWork = async (running: Skein): Promise<void> => {
+const waitForTwoAgents = async (running: Skein): Promise<void> => {
   const working = new Set<string>();
   await running.event(({ type, task, state }) => type === 'task' && state === 'working' && working.add(task!).size === 2);
 };
@@ -37,7 +37,7 @@ interface Halted {
   readonly fenced: number;
   readonly answers: readonly { who: string; acknowledged: boolean; stopped: readonly string[]; left: readonly string[] }[];
 }
-const haltSaid = ({ document }: Ended): Halted => document as unknown as Halted;
+const haltReport = ({ document }: Ended): Halted => document as unknown as Halted;
 /** The agents themselves: what sleeps. */
 const agents = (top: string): number[] => leftOver(top).filter((pid) => commandOf(pid).includes(`sleep\0${LONG}`));
 
@@ -78,13 +78,13 @@ function commandOf(pid: number): string {
 }
 
 describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux)', () => {
-  it('stops it from another terminal, holds through every start, and lets it go on in stages', { timeout: 300_000 }, async () => {
+  it('stops the run from another terminal and blocks restarts until a staged resume', { timeout: 300_000 }, async () => {
     const top = repository('halt', FILES);
-    const first = sitting(top, RUN, LONG);
-    await twoWork(first);
+    const first = startRun(top, RUN, LONG);
+    await waitForTwoAgents(first);
     await until('agents sleep', () => agents(top).length >= 2, 60_000);
     const halt = await skein(top, ['halt', 'run/1', '--reason', 'drill']).ended;
-    const halted = haltSaid(halt);
+    const halted = haltReport(halt);
     expect([halt.code, halted.id, halted.answers.map(({ acknowledged, left }) => [acknowledged, left])]).toEqual([
       0,
       'halt/1',
@@ -98,42 +98,42 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect((await skein(top, ['resume', 'halt/1', '--yes', '--reason', 'looked']).ended).code).toBe(0);
 
     // An agent that fails at the first stage halts the run again by itself.
-    const failing = await sitting(top, ['resume', '1'], '0', '1').ended;
+    const failing = await startRun(top, ['resume', '1'], '0', '1').ended;
     expect([failing.code, failing.document.phase]).toEqual([3, 'stopped']);
     const register = recordOf(top);
     const [again, ...others] = register.inForce();
     expect([again!.reason, others]).toEqual(['an agent failed at 10 % of the resume of halt/1', []]);
     register.resume(again!.epoch, again!.scope);
     register.close();
-    const last = await sitting(top, ['resume', '1'], '0').ended;
+    const last = await startRun(top, ['resume', '1'], '0').ended;
     expect([last.code, last.document.landed]).toEqual([0, 4]);
     const told = (await command(top, ['explain', 'halt/1'])).document as { steps: { kind: string }[] };
     expect(told.steps.map(({ kind }) => kind).join()).toMatch(/^halt,(acknowledged,)+resume/);
     expect(leftOver(top)).toEqual([]);
   });
 
-  it('ends the agents of a host that hangs, and of one whose warden hangs too', { timeout: 300_000 }, async () => {
+  it('kills the agents of a hung host, even if its supervisor hangs too', { timeout: 300_000 }, async () => {
     const top = repository('halt-hangs', FILES);
-    const hung = sitting(top, RUN, LONG);
-    await twoWork(hung);
+    const hung = startRun(top, RUN, LONG);
+    await waitForTwoAgents(hung);
     await until('agents sleep', () => agents(top).length >= 2, 60_000);
     hung.kill('SIGSTOP');
     const halting = skein(top, ['halt']);
-    const acknowledged = haltSaid(await halting.ended);
+    const acknowledged = haltReport(await halting.ended);
     expect(acknowledged).toMatchObject({ fenced: 0, answers: [{ acknowledged: true, left: [] }] });
     expect(agents(top)).toEqual([]);
     hung.kill('SIGCONT');
     expect((await hung.ended).document.phase).toBe('stopped');
     expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
 
-    const deaf = sitting(top, ['resume', '1'], LONG);
+    const deaf = startRun(top, ['resume', '1'], LONG);
     await deaf.event(({ type, state }) => type === 'task' && state === 'working');
     await until('an agent sleeps', () => agents(top).length >= 1, 60_000);
     const warden = wardenOf(deaf.pid)!;
     deaf.kill('SIGSTOP');
     process.kill(warden, 'SIGSTOP');
     const silent = await skein(top, ['halt', 'run/1']).ended;
-    const report = haltSaid(silent);
+    const report = haltReport(silent);
     expect([silent.code, report.acknowledgedMs, report.answers[0]!.left]).toEqual([1, null, ['warden run/1']]);
     expect(report.fenced).toBeGreaterThanOrEqual(1);
     expect(agents(top)).toEqual([]);
@@ -143,11 +143,11 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(leftOver(top)).toEqual([]);
   });
 
-  it('raises an alert while a warden that lives does not answer', { timeout: 300_000 }, async ({ annotate }) => {
+  it('raises an alert while a live supervisor does not acknowledge it', { timeout: 300_000 }, async ({ annotate }) => {
     await annotate('an acknowledgement is overdue after 5 s');
     const top = repository('halt-silent', FILES);
-    const running = sitting(top, RUN, LONG);
-    await twoWork(running);
+    const running = startRun(top, RUN, LONG);
+    await waitForTwoAgents(running);
     await until('agents sleep', () => agents(top).length >= 2, 60_000);
     const warden = wardenOf(running.pid)!;
     process.kill(warden, 'SIGSTOP');
@@ -162,34 +162,34 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect((await running.ended).document.phase).toBe('stopped');
   });
 
-  it('survives kill -9 of every process, and counts for a start that it meets half way', { timeout: 300_000 }, async () => {
+  it('stays in force after kill -9 of the host and the supervisor', { timeout: 300_000 }, async () => {
     const top = repository('halt-killed', FILES);
-    const first = sitting(top, RUN, LONG);
-    await twoWork(first);
+    const first = startRun(top, RUN, LONG);
+    await waitForTwoAgents(first);
     const warden = wardenOf(first.pid)!;
     const halting = skein(top, ['halt', 'all']);
     killHard(warden);
     killHard(first.pid);
     await Promise.all([first.ended, halting.ended]);
-    const refused = await sitting(top, ['resume', '1'], LONG).ended;
+    const refused = await startRun(top, ['resume', '1'], LONG).ended;
     expect([refused.code, refused.document.next]).toEqual([3, 'skein resume halt/1']);
     await until('nothing is left', () => leftOver(top).length === 0, 60_000);
-    expect((await sitting(top, RUN, LONG).ended).code).toBe(3);
+    expect((await startRun(top, RUN, LONG).ended).code).toBe(3);
     expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
 
     expect(leftOver(top)).toEqual([]);
   });
 
-  it('stops a start wherever it meets it: never done, never failed, nothing landed', { timeout: 600_000 }, async () => {
+  it('stops a run at any point of its startup without failing or landing a task', { timeout: 600_000 }, async () => {
     const top = repository('halt-starts', FILES);
-    const first = sitting(top, RUN, LONG);
-    await twoWork(first);
+    const first = startRun(top, RUN, LONG);
+    await waitForTwoAgents(first);
     const register = recordOf(top);
     const begun = register.halt('global');
     expect((await first.ended).code).toBe(3);
     register.resume(begun);
     for (let n = 0; n < STARTS; n++) {
-      const starting = sitting(top, n % 3 === 0 ? RUN : ['resume', '1'], LONG);
+      const starting = startRun(top, n % 3 === 0 ? RUN : ['resume', '1'], LONG);
       // At another moment of the start each time: from its first second to its first agents.
       // oxlint-disable-next-line no-await-in-loop -- one start after another
       await pause((n * START_MS) / STARTS);
@@ -209,7 +209,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     register.close();
   });
 
-  it('of one agent ends its programs, and the others go on with what is left', { timeout: 300_000 }, async () => {
+  it('kills only the processes of the targeted agent, while other agents continue', { timeout: 300_000 }, async () => {
     const files = {
       ...FILES,
       'quick.sh': 'sleep 2; touch quick-$SKEIN_TASK\n',
@@ -218,75 +218,71 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       'tasks.md': '- [ ] one (id: one, agent: slow)\n- [ ] two (id: two)\n- [ ] three (id: three)\n- [ ] four (id: four)\n',
     };
     const top = repository('halt-part', files);
-    const running = sitting(top, [...RUN, '-a', 'quick'], LONG);
+    const running = startRun(top, [...RUN, '-a', 'quick'], LONG);
     await until('an agent sleeps', () => agents(top).length >= 1, 30_000);
     const slip = await skein(top, ['halt', 'agent/slwo']).ended;
     expect([slip.code, slip.document]).toMatchObject([1, { unknown: ['agent/slow', 'venue/x', 'agent/quick'] }]);
     expect(agents(top)).not.toEqual([]);
     const halted = await skein(top, ['halt', 'venue/x', '--reason', 'odd prices']).ended;
-    expect([halted.code, haltSaid(halted).answers.map(({ left }) => left)]).toEqual([0, [[]]]);
+    expect([halted.code, haltReport(halted).answers.map(({ left }) => left)]).toEqual([0, [[]]]);
     expect(agents(top)).toEqual([]);
     const ended = await running.ended;
     expect([ended.code, ended.document.phase, ended.document.landed]).toEqual([3, 'stopped', 3]);
     expect((await command(top, ['resume', 'halt/2', '--yes'])).code).toBe(0);
-    expect((await sitting(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
+    expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
   });
 
-  it(
-    'halts a venue where an agent was at work when everything was killed, until a person has looked',
-    { timeout: 300_000 },
-    async () => {
-      const yaml = FILES['skein.yaml'].replace('price: 0', 'price: 0, scopes: [venue/x]');
-      const top = repository('halt-position', { ...FILES, 'skein.yaml': yaml });
-      const first = sitting(top, RUN, LONG);
-      await twoWork(first);
-      const warden = wardenOf(first.pid)!;
-      killHard(warden);
-      killHard(first.pid);
-      await first.ended;
-      await until('nothing is left', () => leftOver(top).length === 0, 60_000);
-      const again = await sitting(top, ['resume', '1'], '0').ended;
-      expect([again.code, again.document.phase]).toEqual([3, 'stopped']);
-      const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
-      expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
-      expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
-      expect((await sitting(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
-    },
-  );
+  it("is triggered for an agent's venue scope after a crash, until an operator lifts it", { timeout: 300_000 }, async () => {
+    const yaml = FILES['skein.yaml'].replace('price: 0', 'price: 0, scopes: [venue/x]');
+    const top = repository('halt-position', { ...FILES, 'skein.yaml': yaml });
+    const first = startRun(top, RUN, LONG);
+    await waitForTwoAgents(first);
+    const warden = wardenOf(first.pid)!;
+    killHard(warden);
+    killHard(first.pid);
+    await first.ended;
+    await until('nothing is left', () => leftOver(top).length === 0, 60_000);
+    const again = await startRun(top, ['resume', '1'], '0').ended;
+    expect([again.code, again.document.phase]).toEqual([3, 'stopped']);
+    const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
+    expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
+    expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
+    expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
+  });
 
-  it('ends when two people of different roles have said so, each with a key of their own', { timeout: 300_000 }, async () => {
+  it('is lifted by two operators with different roles and their own keys', { timeout: 300_000 }, async () => {
     const top = repository('halt-two', FILES);
-    const said = (...args: string[]) => command(top, args);
+    const runCommand = (...args: string[]) => command(top, args);
     const [risk, law] = ['risk', 'law'].map((name) => join(dirname(top), `${name}.key`)) as [string, string];
     const keyOf = async (path: string): Promise<string> =>
-      ((await said('operators', 'key', path)).document as { publicKey: string }).publicKey;
+      ((await runCommand('operators', 'key', path)).document as { publicKey: string }).publicKey;
     const set = [`risk=${await keyOf(risk)}`, `law=${await keyOf(law)}`, '--needs', '2'];
-    expect((await said('operators', 'set', ...set)).code).toBe(0);
+    expect((await runCommand('operators', 'set', ...set)).code).toBe(0);
     const halts = new Halts(repositoryPlaces(top)); // what `skein resume 1 --limit ...` asks first
     expect(await halts.refusalToRaise('1', null)).toMatchObject({ next: expect.stringContaining('--key FILE') });
     expect(await halts.refusalToRaise('1', law)).toBeNull();
-    expect((await said('halt')).code).toBe(0); // the machine's own key still halts
-    expect((await said('resume', 'halt/2', '--yes')).code).toBe(1);
-    const first = (await said('resume', 'halt/2', '--key', risk)).document as { over: boolean; confirmed: string[] };
+    expect((await runCommand('halt')).code).toBe(0); // the machine's own key still halts
+    expect((await runCommand('resume', 'halt/2', '--yes')).code).toBe(1);
+    const first = (await runCommand('resume', 'halt/2', '--key', risk)).document as { over: boolean; confirmed: string[] };
     expect(first).toMatchObject({ over: false, confirmed: ['risk'] });
-    expect((await said('resume', 'halt/2', '--key', risk)).document).toMatchObject({ over: false });
-    expect((await said('resume', 'halt/2', '--key', law)).document).toMatchObject({ over: true });
-    expect((await said('halt', '--list')).document).toMatchObject({ halts: [] });
+    expect((await runCommand('resume', 'halt/2', '--key', risk)).document).toMatchObject({ over: false });
+    expect((await runCommand('resume', 'halt/2', '--key', law)).document).toMatchObject({ over: true });
+    expect((await runCommand('halt', '--list')).document).toMatchObject({ halts: [] });
   });
 
-  it('drains a frozen run, and starts nothing before the thaw', { timeout: 300_000 }, async () => {
+  it('drains a frozen run and starts nothing until it is thawed', { timeout: 300_000 }, async () => {
     const top = repository('freeze', { ...FILES, 'slow.sh': 'until test -s "$PACE"; do sleep 0.1; done; touch $SKEIN_TASK\n' });
     const gate = join(dirname(top), 'gate');
     writeFileSync(gate, ''); // an agent's HOME layer does not show files that are created later
-    const first = sitting(top, RUN, gate);
-    await twoWork(first);
-    const frozen = haltSaid(await skein(top, ['freeze', 'run/1']).ended);
+    const first = startRun(top, RUN, gate);
+    await waitForTwoAgents(first);
+    const frozen = haltReport(await skein(top, ['freeze', 'run/1']).ended);
     expect(frozen.answers).toMatchObject([{ acknowledged: true, left: [] }]);
     writeFileSync(gate, 'open');
     const ended = await first.ended;
     expect([ended.document.phase, ended.document.landed]).toEqual(['stopped', 2]);
-    expect((await sitting(top, ['resume', '1'], gate).ended).code).toBe(3);
+    expect((await startRun(top, ['resume', '1'], gate).ended).code).toBe(3);
     expect((await command(top, ['thaw', 'run/1', '--yes'])).code).toBe(0);
-    expect((await sitting(top, ['resume', '1'], gate).ended).document.landed).toBe(4);
+    expect((await startRun(top, ['resume', '1'], gate).ended).document.landed).toBe(4);
   });
 });

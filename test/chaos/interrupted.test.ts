@@ -13,21 +13,21 @@ const LONG = '97';
 const BUSY = /run 1 is already running/;
 const UNCHANGED = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
 
-const sitting = (top: string, args: readonly string[], pace: string): Skein => skein(top, args, { PACE: pace });
-const twoWork = async (running: Skein): Promise<void> => {
+const startRun = (top: string, args: readonly string[], pace: string): Skein => skein(top, args, { PACE: pace });
+const waitForTwoAgents = async (running: Skein): Promise<void> => {
   const working = new Set<string>();
   await running.event(({ type, task, state }) => type === 'task' && state === 'working' && working.add(task!).size === 2);
 };
 const states = ({ document }: Ended): string[] => document.tasks.map(({ state }) => state).toSorted();
 
-describe('the same run, interrupted in every way', () => {
-  it('is live with its processes while it works, interrupted after kill -9, and complete at the end', async ({ annotate }) => {
+describe('a run that is interrupted repeatedly', () => {
+  it('has the status live while it works, interrupted after kill -9, and complete at the end', async ({ annotate }) => {
     await annotate('six sittings of a real process');
     const top = repository('signals', FILES);
     const fleet = await fleetOf(top);
 
-    const first = sitting(top, RUN, LONG);
-    await twoWork(first);
+    const first = startRun(top, RUN, LONG);
+    await waitForTwoAgents(first);
     const live = (await skein(top, ['status']).ended).document as unknown as {
       state: string;
       processes: { pid: number; task: string }[];
@@ -50,15 +50,15 @@ describe('the same run, interrupted in every way', () => {
     expect([terminated.code, terminated.document.phase, terminated.document.reason]).toEqual([1, 'stopped', 'killed']);
     expect(leftOver(top)).toEqual([]);
 
-    const second = sitting(top, ['resume', '1'], LONG);
-    await twoWork(second);
+    const second = startRun(top, ['resume', '1'], LONG);
+    await waitForTwoAgents(second);
     second.kill('SIGHUP');
     const hungUp = await second.ended;
     expect([hungUp.code, hungUp.document.phase, hungUp.document.sittings]).toEqual([1, 'stopped', 2]);
     expect(leftOver(top)).toEqual([]);
 
-    const third = sitting(top, ['resume', '1'], LONG);
-    await twoWork(third);
+    const third = startRun(top, ['resume', '1'], LONG);
+    await waitForTwoAgents(third);
     killHard(third.pid);
     await third.ended;
     await until('its agents are gone', () => leftOver(top).length === 0, 60_000);
@@ -66,14 +66,14 @@ describe('the same run, interrupted in every way', () => {
     expect(await fleet.list()).toMatchObject([{ run: '1', phase: 'interrupted' }]);
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
 
-    const fourth = sitting(top, ['resume', '1'], '0.5');
-    await twoWork(fourth);
+    const fourth = startRun(top, ['resume', '1'], '0.5');
+    await waitForTwoAgents(fourth);
     fourth.kill('SIGINT');
     const drained = await fourth.ended;
     expect([drained.code, drained.document.phase, drained.document.reason]).toEqual([1, 'stopped', 'drained']);
     expect(states(drained)).toEqual(['landed', 'landed', 'ready']);
 
-    const fifth = sitting(top, ['resume', '1'], LONG);
+    const fifth = startRun(top, ['resume', '1'], LONG);
     await fifth.event(({ type, state }) => type === 'task' && state === 'working');
     fifth.kill('SIGINT');
     await fifth.event(({ type, phase }) => type === 'phase' && phase === 'draining');
@@ -82,7 +82,7 @@ describe('the same run, interrupted in every way', () => {
     expect([killed.code, killed.document.phase, killed.document.landed]).toEqual([1, 'stopped', 2]);
     expect(leftOver(top)).toEqual([]);
 
-    const last = await sitting(top, ['resume', '1'], '0').ended;
+    const last = await startRun(top, ['resume', '1'], '0').ended;
     expect([last.code, last.document.phase, states(last)]).toEqual([0, 'finished', ['landed', 'landed', 'landed']]);
     expect(git(top, 'log', '--format=%s', 'main..skein/1').split('\n').toSorted()).toEqual(['one', 'three', 'two']);
     expect(last.document.tasks.flatMap(({ attempts }) => attempts.map(({ outcome }) => outcome)).toSorted()).toEqual(

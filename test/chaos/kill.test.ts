@@ -8,7 +8,7 @@ const ROUNDS = Number(process.env.SKEIN_CHAOS_ROUNDS ?? scaled(2, 50));
 const BLOWS_MAX = 3;
 const SIDE_BY_SIDE = 2; // more of them only slow each other down, and with it what a round can meet
 
-describe('kill -9 of host, warden or both, or a signal to the host, up to three times in a run', () => {
+describe('kill -9 of the host, the supervisor or both, or a signal to the host, up to three times in a run', () => {
   it(
     `leaves a green branch, a readable ledger and a run that resume completes, ${ROUNDS} times (SKEIN_CHAOS_SEED=${SEED})`,
     { timeout: ROUNDS * 60_000 },

@@ -14,17 +14,21 @@ const SMALL = { sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 };
 const [shape, questions, liars] = scaled([SMALL, 100, 3], [SHAPE, 600, 28]) as [typeof SHAPE, number, number];
 const MESHES = scaled(1, 40);
 
-test(`nine of ten liars are found within ${questions} questions`, { timeout: 600_000 }, async ({ annotate }) => {
-  await annotate('plays questions to a whole mesh: 3,000 agents, or 30,000 in a soak');
-  // One of a thousand; the last 2,000 agents are people, whom nobody asks in milliseconds.
-  const isLiar = (agent: number): boolean => agent % 1_000 === 7;
-  const { found, violations } = askAll({ seed: 'lies', shape, questions, isLiar });
-  expect(violations).toEqual([]);
-  expect([...found.keys()].filter((agent) => !isLiar(agent))).toEqual([]);
-  expect(found.size).toBeGreaterThanOrEqual(0.9 * liars);
-});
+test(
+  `nine of ten agents that give false answers are detected within ${questions} questions`,
+  { timeout: 600_000 },
+  async ({ annotate }) => {
+    await annotate('plays questions to a whole mesh: 3,000 agents, or 30,000 in a soak');
+    // One of a thousand; the last 2,000 agents are people, whom nobody asks in milliseconds.
+    const isLiar = (agent: number): boolean => agent % 1_000 === 7;
+    const { found, violations } = askAll({ seed: 'lies', shape, questions, isLiar });
+    expect(violations).toEqual([]);
+    expect([...found.keys()].filter((agent) => !isLiar(agent))).toEqual([]);
+    expect(found.size).toBeGreaterThanOrEqual(0.9 * liars);
+  },
+);
 
-test(`nobody is accused for an honest answer, in ${MESHES} meshes`, { timeout: 600_000 }, async ({ annotate }) => {
+test(`no honest agent is flagged as lying in ${MESHES} meshes`, { timeout: 600_000 }, async ({ annotate }) => {
   await annotate('plays two hundred questions to each');
   for (let seed = 0; seed < MESHES; seed++) {
     const truth: typeof divided = (agent, question, topology) => divided(agent, question + 1_000 * seed, topology);
@@ -37,7 +41,7 @@ const PROGRAM = `export default ({ agent, text }) =>
   text.startsWith('who') ? 'agent ' + agent : agent === 33 ? 'closed' : agent === 44 && text === 'is your disk full?' ? 'yes' : 'open';
 `;
 
-test('an agent of a live mesh whose program lies gets no more work', async ({ annotate }) => {
+test('a live mesh assigns no more work to an agent that gives false answers', async ({ annotate }) => {
   await annotate('starts a real mesh with a host thread and its gate');
   const home = mkdtempSync(join(tmpdir(), 'skein-liars-'));
   writeFileSync(join(home, 'agent.mjs'), PROGRAM);

@@ -48,8 +48,8 @@ function withImpossibleRead(history: History, random: Random): History {
   return history.with(at, { ...history[at]!, returned: { at: returned!.at, output: { value: 9 } } });
 }
 
-describe('long histories', () => {
-  it('of 100,000 operations are judged in steps that grow with their length', () => {
+describe('the linearizability check of a long history', () => {
+  it('decides 100,000 operations in under a million steps', () => {
     const history = recorded(seededRandom('long'), 100_000, 5, 0);
     const found = checkLinearizability(casRegister, history);
     expect(found.verdict).toBe('ok');
@@ -58,9 +58,7 @@ describe('long histories', () => {
     expect(bad.verdict).toBe('violation');
   });
 
-  it('of many clients, some of which never hear, are never called linearizable with a read that nobody wrote', async ({
-    annotate,
-  }) => {
+  it('never accepts a read of an unwritten value, even with many clients and unanswered calls', async ({ annotate }) => {
     await annotate(`judges ${2 * HISTORIES} histories`);
     const verdicts = { ok: 0, violation: 0, unknown: 0 };
     for (let seed = 0; seed < HISTORIES; seed++) {

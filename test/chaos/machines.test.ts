@@ -95,7 +95,7 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
 }
 
 describe('a machine that follows the halts of another one', () => {
-  it('stops with it, goes on with it, and stops by itself when its lease is not renewed', async ({ annotate }) => {
+  it('halts and resumes with that machine, and stops itself when its lease expires', async ({ annotate }) => {
     await annotate('waits until two leases of 2 s are over');
     const machines = await Promise.all([machine('asks'), machine('hears', '--clock-bound', '50')]);
     const beating = (each: Machine): boolean => performance.now() - (each.effects.at(-1) ?? -Infinity) < 5 * PULSE_MS;

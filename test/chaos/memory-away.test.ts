@@ -27,10 +27,10 @@ async function until<T>(look: () => Promise<T | undefined | false> | T | undefin
   }
 }
 
-const said = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
+const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
 
-describe('a host that stays away', () => {
-  it('does not keep the others from cutting their logs, and has everything when it is back', async ({ annotate }) => {
+describe('a memory replica that is offline for a long time', () => {
+  it('catches up on its return, without blocking log compaction on other replicas', async ({ annotate }) => {
     await annotate('writes a thousand revisions on two hosts');
     const home = temporary('away');
     const config = { retention: -86_400_000, evictAfter: 2000, syncEvery: 100 }; // what is superseded today may go today
@@ -43,7 +43,7 @@ describe('a host that stays away', () => {
     };
     const [a, b, c] = [await start('one'), await start('two'), await start('three')];
     const id = await a.learn({ text: 'count 0' });
-    await until(() => said(c, 'count 0'));
+    await until(() => findByText(c, 'count 0'));
     await c.close();
     opened.splice(opened.indexOf(c), 1);
     const alone = await open(home, 'three', 'ann', { config, peers: 'none' });
@@ -51,13 +51,13 @@ describe('a host that stays away', () => {
     await alone.close();
     opened.splice(opened.indexOf(alone), 1);
     await Promise.all(Array.from({ length: 1500 }, (_, i) => a.say(memory.ReviseIntent, { id, text: `count ${i + 1}` })));
-    await until(() => said(b, 'count 1500'));
+    await until(() => findByText(b, 'count 1500'));
     await until(async () => {
       await a.learn({ text: 'tick' }); // cuts come with what is written
       await after(100);
       return [...committedRecords({ home, host: 'one' })].some(({ key }) => key.includes('/cut.'));
     });
     const back = await start('three');
-    await until(() => said(back, 'count 1500') && said(a, 'said while away') && said(back, 'said while away'));
+    await until(() => findByText(back, 'count 1500') && findByText(a, 'said while away') && findByText(back, 'said while away'));
   });
 });

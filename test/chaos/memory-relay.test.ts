@@ -13,8 +13,8 @@ function skein(home: string, ...words: readonly string[]): Record<string, unknow
   return JSON.parse(stdout) as Record<string, unknown>;
 }
 
-describe('a relay that is not trusted', () => {
-  it('brings two places together and has no word of theirs on its disk', async ({ annotate }) => {
+describe('an untrusted memory relay', () => {
+  it('syncs two replicas without storing their plaintext', async ({ annotate }) => {
     await annotate('starts a process for each command');
     const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => temporary(name)) as [string, string, string];
     const card = (home: string): string => skein(home, 'card')['card'] as string;

@@ -128,7 +128,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     }
   }
 
-  it('measure their clocks and all commit', async () => {
+  it('measure their clock offsets and all commit an action', async () => {
     const { logged, firstRoot } = await operate(() => ({ hasHit: ({ counts }) => counts.committed === 9 }));
     expect(logged).toHaveLength(9);
     for (const { name, kind, clockOffsetMs, clockBoundMs } of await mesh.members()) {
@@ -137,7 +137,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     }
   });
 
-  it('finish under the new root if it is killed before the decision', async () => {
+  it('finish an action under a new root node if the root is killed before the decision', async () => {
     const { result, firstRoot } = await operate(({ root }) => {
       const strike = once(() => kill(root));
       const hasHit = ({ counts }) => counts.invited === 9 && counts.committed === 6;
@@ -147,7 +147,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     expect(result).toMatchObject({ decision: 'commit', unreachable: [firstRoot] });
   });
 
-  it('commit without a root if it is killed between the decision and T', async () => {
+  it('commit if the root node is killed between the decision and the target time', async () => {
     const { result, firstRoot } = await operate(({ root, id }) => {
       let [killedAt, decision] = [0, null];
       return {
@@ -166,7 +166,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     expect(commitsOf(result.id).map(({ member }) => member)).not.toContain(`gateway@${firstRoot}`);
   });
 
-  it('report to the new root if it is killed after T', async () => {
+  it('report to the new root node if the root is killed after the target time', async () => {
     const { result, firstRoot } = await operate(({ root, caller }) => {
       const strike = once(() => kill(root));
       return { commit: (node) => node === caller && strike(), hasHit: ({ counts }) => counts.committed === 6 };
@@ -174,7 +174,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     expect([result.counts.unknown, result.unreachable]).toEqual([3, [firstRoot]]);
   });
 
-  it('go on with a quorum if another node is killed', async () => {
+  it('continue with a quorum if a node other than the root is killed', async () => {
     const { result, other } = await operate(({ third }) => {
       const strike = once(() => kill(third));
       const hasHit = ({ counts }, logged) => counts.invited === 9 && counts.committed === 6 && logged.length === 6;

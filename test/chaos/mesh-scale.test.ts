@@ -15,7 +15,7 @@ const WINDOW_MS = 50;
 const SLACK_MS = 25;
 const WARM = 2;
 
-interface Trouble {
+interface FaultScenario {
   readonly name: string;
   readonly begins: (world: MeshWorld) => void;
   readonly ends?: (world: MeshWorld) => void;
@@ -30,12 +30,12 @@ const SIZES: readonly (readonly [name: string, shape: Shape, hosts: number])[] =
 ];
 
 test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
-  '%s agents: nothing is counted that was not there, and most are ready whatever goes wrong',
+  '%s agents: most become ready under every fault, and the count includes no false readiness',
   { timeout: 900_000 },
   async ([, shape, hosts], { annotate }) => {
     await annotate('plays ten operations of a whole mesh; with a million agents some minutes');
     const [busyUntil, slow]: [Map<number, number>, { is: boolean; lies: boolean }] = [new Map(), { is: false, lies: false }];
-    const troubles: readonly Trouble[] = [
+    const troubles: readonly FaultScenario[] = [
       ...Array.from({ length: WARM }, () => ({ name: 'calm', begins: () => {}, least: 0 })),
       { name: 'calm', begins: () => {}, least: 0.995 },
       {

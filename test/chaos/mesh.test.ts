@@ -8,7 +8,7 @@ import { openMesh } from '../../src/entry/index.ts';
 const home = mkdtempSync(join(tmpdir(), 'skein-hang-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-test('a program that never lets go of its thread costs its own agent only', async ({ annotate }) => {
+test('a handler that blocks its thread forever affects only its own agent', async ({ annotate }) => {
   await annotate('a loop counts as hanging after five seconds');
   const program = join(home, 'agent.mjs');
   writeFileSync(program, "export default ({ agent, text }) => { while (agent === 31 && text === 'hang'); return text; }\n");

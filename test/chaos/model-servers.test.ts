@@ -42,15 +42,18 @@ async function llama(): Promise<string> {
   return address;
 }
 
-interface Talked {
+interface ConversationStats {
   prompt: number;
   cached: number;
   broken: number;
 }
 
 /** Six agents with the same rules and a task each; `at` says who answers next. */
-async function talk(at: (agent: number, turn: number) => string, onTurn: (turn: number) => void = () => {}): Promise<Talked> {
-  const talked: Talked = { prompt: 0, cached: 0, broken: 0 };
+async function talk(
+  at: (agent: number, turn: number) => string,
+  onTurn: (turn: number) => void = () => {},
+): Promise<ConversationStats> {
+  const talked: ConversationStats = { prompt: 0, cached: 0, broken: 0 };
   const agent = async (name: string, index: number): Promise<void> => {
     const task = `Task of ${name}: ${`look at the file of ${name}. `.repeat(10)}`;
     const messages = [
@@ -95,7 +98,7 @@ async function front(): Promise<ModelServers> {
 }
 
 describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server)', () => {
-  it('have read much less when each conversation stays where it is known', async ({ annotate }) => {
+  it('need far less prompt processing when each conversation sticks to one server', async ({ annotate }) => {
     await annotate('four servers read the prompts on one core each');
     const plain = await Promise.all([llama(), llama()]);
     // By each agent's own turns: by one count for all, six agents that keep their order would each stay with one server.
@@ -105,14 +108,14 @@ describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server
     const ours = await talk(() => served.address);
     expect([turns.broken, ours.broken]).toEqual([0, 0]);
     expect(ours.prompt).toBe(turns.prompt);
-    const read = ({ prompt, cached }: Talked): number => prompt - cached;
+    const read = ({ prompt, cached }: ConversationStats): number => prompt - cached;
     expect(read(ours)).toBeLessThan(0.7 * read(turns));
     // What the front counted is what the servers said.
     const counted = served.servers().map(({ promptTokens, cachedTokens }) => [promptTokens, cachedTokens]);
     expect(counted[0]!.map((count, i) => count + counted[1]![i]!)).toEqual([ours.prompt, ours.cached]);
   });
 
-  it('go on when one of them is killed', async ({ annotate }) => {
+  it('continue when one server is killed', async ({ annotate }) => {
     await annotate('two servers read the prompts');
     const served = await front();
     let killed = false;

@@ -24,7 +24,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180
 
   memberProofTest(async () => clusterPlace(await servers.create({ partitions: 1, leaseMs: 10_000 })), ['a', 'b']);
 
-  it('attributes calls and replies between nodes to their agents, but not by the word of a receiver', async () => {
+  it('attributes cross-node calls and replies to their senders, and rejects forged attributions', async () => {
     const cluster = await servers.create({ partitions: 2 });
     const place = clusterPlace(cluster);
     const market = fleet({ name: 'market', agents: [buyer, seller] });

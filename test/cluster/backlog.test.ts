@@ -61,7 +61,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster
     );
   });
 
-  it('takes what was queued in a home before that became a node', async () => {
+  it('imports tasks that were queued in a state directory before it joined the cluster', async () => {
     const place = clusterPlace(await servers.create({ partitions: 1 }));
     const { id } = await (await connectFleet({ home: place.home, ...queueing })).send(Job, { n: 'moved' });
     const app = await place.open(shop());

@@ -10,7 +10,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a deleted chat', { timeout: 120_000 }, () => {
   const servers = useCluster();
 
-  it('leaves none of its large values, and takes none from a chat with the same text', async () => {
+  it('has its blobs removed without affecting another chat with the same text', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const place = clusterPlace(cluster);
     const support = SDKS[0].chatAgent((await modelServer(shop)).url, {}, {});

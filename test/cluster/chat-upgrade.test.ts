@@ -15,7 +15,7 @@ import { installRelease, released, releasedVersion } from './install-release.ts'
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with LLM adapters', { timeout: 300_000 }, () => {
   const servers = useCluster();
 
-  it('stores no call beside an earlier node, even if only the handler imports the adapter', async () => {
+  it('makes no model call while an older node is present, even if only the handler imports the adapter', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
     const { url, requests } = await modelServer();
     const { database } = await cluster.join('other');
@@ -36,7 +36,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     await until(() => requests.length === 1);
   });
 
-  it('takes a placed partition once no earlier node could, and does not hand it back', async () => {
+  it('moves a placed partition to a new node for good once no older node can own it', async () => {
     const cluster = await servers.create({ partitions: 5, leaseMs: 20_000 });
     const { url } = await modelServer();
     const { database } = await cluster.join('other');
@@ -116,7 +116,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
   });
 
   it.skipIf(released === undefined).each(['unplaced', 'placed'])(
-    'with SKEIN_TEST_RELEASED, loses and doubles no turn and no tool call of %s agents',
+    'with SKEIN_TEST_RELEASED, neither loses nor duplicates a turn or tool call of %s agents',
     async (kind) => {
       const isPlaced = kind === 'placed';
       const cluster = await servers.create({ leaseMs: 20_000 });

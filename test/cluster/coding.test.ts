@@ -65,7 +65,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(existsSync(join(top, '.skein/runs/2'))).toBe(false);
   });
 
-  it('joins a cluster that is running, and leaves nothing on a node after it was forgotten on another', async () => {
+  it('can be added to a running cluster, where an erasure on one node removes its data from the others', async () => {
     const { top, at, clone } = scene();
     const cluster = await servers.create({ partitions: 1 });
     const counter = agent('counter', { offers: [Count], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state + 1));

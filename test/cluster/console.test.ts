@@ -27,7 +27,7 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     }
   });
 
-  it('approves a large message and retries it after it has failed, in the name of the person', async () => {
+  it('attributes the approval and the retry of a large message to the signed-in user', async () => {
     const note = 'x'.repeat(300_000);
     state.isBroken = true;
     await nodes[0].send(Order, { cents: 9000, note });

@@ -35,7 +35,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
   /** Collects the reasons why handlers did not start. */
   const pauses = (cluster) => cluster.events.filter(({ kind }) => kind === 'paused');
 
-  it('halts every node, outlives their disks, holds a node that joins, and resumes from anywhere', async () => {
+  it('applies a halt to every node, including new and wiped ones, until any node resumes', async () => {
     const cluster = await create();
     let isBlocking = true;
     const handle = (_, { signal }) => isBlocking && new Promise((_done, fail) => signal.addEventListener('abort', fail));
@@ -95,7 +95,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     }
   });
 
-  it('lists an isolated node as silent, holds a halt there, and passes it on when the database is back', async () => {
+  it('applies a halt locally on an isolated node and propagates it when the database is back', async () => {
     const cluster = await create({ leaseMs: 3000 });
     const url = new URL(cluster.store);
     const relay = await relayTo(Number(url.port));
@@ -127,7 +127,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect((await skein(cluster, ['halt', '--list', '--local', ...on(cluster, 'a')])).json.halts).toEqual([]);
   });
 
-  it('starts nothing once the halt lease has ended, and continues by itself without spending a retry', async () => {
+  it('pauses work while the halt lease is expired, without using up a retry', async () => {
     const cluster = await create({ leaseMs: 3000 });
     const { definition, started } = desk({ options: { maxAttempts: 1 } });
     const a = await cluster.open(definition, { node: 'a' });
@@ -151,7 +151,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(halts).toMatchObject({ scope: 'global', reason: 'kept' });
   });
 
-  it('asks once about a large message, which only a named operator releases after a takeover', async () => {
+  it('requests approval of a large message once, and requires a named operator after a takeover', async () => {
     const cluster = await create();
     const asked = [];
     const { definition, started } = desk({ policy: APPROVAL, onApproval: (request) => void asked.push(request) });
@@ -200,7 +200,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(ambiguous.json.what).toBe('two halts are called halt/2');
   });
 
-  it('applies an activation and a rollback on every node, and on one that joins', async () => {
+  it('applies a policy activation and rollback on every node, including one that joins later', async () => {
     const cluster = await create();
     const reviewers = ['alice', 'bob'].map((name) => {
       const { publicKey, privateKey } = generateKeyPairSync('ed25519');
@@ -260,7 +260,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect((await skein(cluster, ['status', ...on(cluster, 'c')])).json.policy).toBe(lax);
   });
 
-  it('holds a budget over all partitions, and after a takeover', async () => {
+  it('enforces a budget across all partitions, also after a takeover', async () => {
     const cluster = await create({ partitions: 6 });
     const { definition, started } = desk({
       handle: (_, ctx) => ctx.spend({ usd: 1 }),

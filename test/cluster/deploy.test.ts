@@ -96,7 +96,7 @@ describe.skipIf(!hasHelm)('the Helm chart (needs helm)', () => {
     expect([status, stderr]).toEqual([1, expect.stringContaining(named)]);
   });
 
-  it('outlasts the drain, disrupts one pod at a time, spreads its pods, and holds no secret', () => {
+  it('configures a grace period for draining, a disruption budget and pod spreading, without embedded secrets', () => {
     const { Deployment, PodDisruptionBudget, Service, Secret, pod, container } = render('drainSeconds=120', 'podLabels.team=a');
     expect(container.args).toContain('--drain-seconds=120');
     expect(pod.terminationGracePeriodSeconds).toBe(135);

@@ -268,7 +268,7 @@ it.each([
   ['local', 's1', ['s1'], 1, 'less'],
   ['on', '', ['s1'], 1, 'less'],
 ])(
-  'judges synchronous_commit %s, the names %j, the standbys %j and %i servers as %s',
+  'rates synchronous_commit %s with standby names %j, standbys %j and %i servers as %s',
   (commit, names, standbys, servers, state) => {
     const receivers = standbys.map((name) => ({ name, isStandby: true }));
     expect(databaseFindings({ commit, names, receivers, fsync: 'on' }, servers)).toMatchObject([

@@ -37,7 +37,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
   }
   erasureTests(newPlace);
 
-  it('both nodes lose a user, and an edited record is found', async () => {
+  it('an erasure removes a user from both nodes, and verification detects an edited record', async () => {
     const place = await newPlace();
     const nodes = [await place.open(shop()), await place.open(shop(), { node: 'b' })];
     await place.cluster.balanced(2);
@@ -102,7 +102,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     expect([await recall('ann'), await recall('bob')]).toEqual([[], ['note Zanzubar']]);
   });
 
-  it('an erasure that fails before it deletes the blobs finds them again', async () => {
+  it('a retried erasure deletes the blobs that its failed attempt left', async () => {
     const place = await newPlace();
     const app = await place.open(shop());
     await visit(app, 'ann', 'Quixobar');
@@ -172,7 +172,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expectVerified(place);
   });
 
-  it("an erasure neither reports nor removes an uncommitted large value that is no user's", async () => {
+  it('an erasure ignores an uncommitted blob that belongs to no user', async () => {
     const [place, stored, done] = [await newPlace(), Promise.withResolvers(), Promise.withResolvers()];
     const Job = defineContract('job', Type.Object({}));
     const work = (_, ctx) => ctx.step('work', () => (stored.resolve(null), done.promise.then(() => `Zanzubar ${LARGE}`)));

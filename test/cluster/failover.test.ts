@@ -24,7 +24,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     return { go: go.resolve, started, definition: fleet({ name: 'jobs', agents: [work] }) };
   };
 
-  it('does not charge the message that was running, however often it happens', async () => {
+  it('never counts as a failed attempt of the message that was running', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const { go, started, definition } = blocked();
     const jobs = await cluster.open(definition);
@@ -39,7 +39,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     expect(await jobs.result(id)).toBe(1);
   });
 
-  it('charges a message that kills its node, and none in the other partitions', async () => {
+  it('counts as a failed attempt only for the message that crashed the node', async () => {
     const cluster = await servers.create();
     const file = cluster.write('fleet.ts', POISONED);
     const first = await cluster.up(file, { node: 'a' });

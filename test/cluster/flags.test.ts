@@ -14,7 +14,7 @@ const shop = (node) =>
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a feature flag', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
-  it('applies on every node as soon as any node has set it, and outlives both', async () => {
+  it('applies on every node as soon as it is set, and persists after the nodes stop', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const nodes = await Promise.all([cluster.open(shop('a')), cluster.open(shop('b'))]);
     await cluster.balanced(2);

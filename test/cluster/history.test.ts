@@ -31,7 +31,7 @@ const count = async ({ database }, from) => (await database.query(`SELECT count(
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster', { timeout: 120_000 }, () => {
   const servers = useCluster();
 
-  describe('that has worked', () => {
+  describe('after processing messages', () => {
     let cluster, link, nodes;
     beforeAll(async () => {
       cluster = await servers.create({ partitions: 3, keep: true });
@@ -65,7 +65,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       expect(parsed.map(({ value }) => value)).toEqual(['\uFFFD😀', null, null]);
     });
 
-    it('is explained and verified from a node, and refuses a backup', async () => {
+    it('supports explain and verify from a node, but not backup', async () => {
       for (const n of [0, 1, 2, 3]) expect(await story(link, `order-${n}`)).toMatch(/clerk[^]*biller/);
       await until(async () => (await verify(link)).ledgers.every(({ entries, witnessed }) => witnessed === entries));
       const home = ['--home', cluster.homeOf('b')];
@@ -100,7 +100,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       expect(problems(await verify(link, { against: checkpoint }))).toBe('');
     });
 
-    describe('and has stopped', () => {
+    describe('after shutdown', () => {
       const TABLES = ['host', 'ledger_entry', 'ledger_checkpoint', 'blob', 'journal'];
       const FIRST = "(SELECT id FROM skein.host WHERE name = 'shop')";
       const LAST = `host = ${FIRST} AND index = (SELECT ledger_length - 1 FROM skein.host WHERE name = 'shop')`;
@@ -129,11 +129,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
         ['a changed entry', `UPDATE skein.ledger_entry SET body = '{}' WHERE ${LAST}`, /body does not match its hash/],
         ['a removed entry', `DELETE FROM skein.ledger_entry WHERE host = ${FIRST} AND index = 0`, /entry 0: is missing/],
         ['an unrecorded pruning', `UPDATE skein.ledger_entry SET header = '', body = NULL WHERE ${LAST}`, /no entry records/],
-        ['a cut tail', `DELETE FROM skein.ledger_entry WHERE ${LAST}`, /entries were committed, the log ends/],
+        ['a truncated ledger', `DELETE FROM skein.ledger_entry WHERE ${LAST}`, /entries were committed, the log ends/],
         ['a changed checkpoint', "UPDATE skein.ledger_checkpoint SET note = 'x' || note", /signature .* does not match/],
         ['a changed blob', "UPDATE skein.blob SET content = 'x'", /blob \w+ was changed/],
         ['a removed blob', 'DELETE FROM skein.blob', /blob \w+ holds the payload .* missing/],
-      ])('finds %s from the database alone', async (_what, statement, finding) => {
+      ])('detects %s from the database alone', async (_what, statement, finding) => {
         expect(await tampered(statement, {})).toEqual([expect.stringMatching(finding)]);
       });
 
@@ -161,7 +161,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     });
   });
 
-  it('is limited by the retention option, and a node reports a ledger that no longer continues what it saw', async () => {
+  it('is limited by the retention option, and a node reports a ledger that diverges from its checkpoint', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const node = await cluster.open(shop({ retention: { maxAgeMs: 1000 } }), { node: 'a' });
     const link = await cluster.link();
@@ -178,7 +178,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     expect(await count(link, 'skein.ledger_checkpoint')).toBe(0);
   });
 
-  it('is explained and pruned with the key if it is encrypted, and verified without', async () => {
+  it('needs the encryption key for explain and prune, but not for verify', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const key = cluster.write('key', 'ab'.repeat(32));
     chmodSync(key, 0o600);
@@ -201,7 +201,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       expect(JSON.stringify(await link.database.query(`SELECT * FROM skein.${view}`))).not.toContain('acme');
   });
 
-  it('begins with an embedded fleet that is moved in', async () => {
+  it('includes the history of a migrated embedded fleet', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const place = { home: cluster.homeOf('a'), fleet: 'shop', store: cluster.store };
     const embedded = await shop().open({ home: place.home });

@@ -67,15 +67,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     expect(shop.shipped.filter((id) => id.startsWith('new')).toSorted()).toEqual(ids);
   }
 
-  it('ships every order that it accepts after a loss', async () => {
+  it('processes every order that it accepts after the database has lost commits', async () => {
     await expectLaterOrdersShipped(await newShop());
   });
 
-  it.skipIf(!hasPgBouncer)('ships every order that it accepts after a loss with PgBouncer', async () => {
-    const shop = await newShop();
-    const pooled = await startPgBouncer(shop.postgres, ['pool_mode = transaction', 'server_login_retry = 0']);
-    await expectLaterOrdersShipped(shop, { store: pooled(shop.store) });
-  });
+  it.skipIf(!hasPgBouncer)(
+    'processes every order that it accepts after the database has lost commits, with PgBouncer',
+    async () => {
+      const shop = await newShop();
+      const pooled = await startPgBouncer(shop.postgres, ['pool_mode = transaction', 'server_login_retry = 0']);
+      await expectLaterOrdersShipped(shop, { store: pooled(shop.store) });
+    },
+  );
 
   it('does not interrupt a running step if nothing was lost', async () => {
     const release = Promise.withResolvers();
@@ -106,7 +109,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     expect(await shop.losses()).toEqual([]);
   });
 
-  it('waits for the list if a node is gone after a loss, says why, and can be closed meanwhile', async () => {
+  it('stays not ready, waiting for the erasure list, if a node is missing after commits were lost', async () => {
     const shop = await newShop();
     const app = await shop.open();
     const other = await shop.open({ home: newHome(), node: 'gone' });
@@ -122,7 +125,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     expect(shop.log()).not.toContain('could not reopen');
   });
 
-  it('reports a loss in its status and ledger until a person dismisses it', async () => {
+  it('reports lost commits in its status and ledger until an operator dismisses them', async () => {
     const shop = await newShop();
     const first = await shop.open();
     const restore = await shop.snapshot();
@@ -142,24 +145,27 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     await expect.poll(entries, SOON).toEqual([expect.stringContaining('lost commits'), expect.stringContaining('Dismissed')]);
   });
 
-  it.each(['its own process', 'another process'])('gives a subscriber in %s the outputs after a loss', async (where) => {
-    const shop = await newShop();
-    const app = await shop.open();
-    const client = where === 'its own process' ? app : await connectFleet({ store: shop.store, nats: shop.nats });
-    const received: string[] = [];
-    const stop = new AbortController();
-    const subscription = client.subscribe({ name: 'audit', signal: stop.signal }, ({ id }) => received.push(id));
-    onTestFinished(() => (stop.abort(), subscription));
-    const restore = await shop.snapshot();
-    await order(app, 'lost', 4);
-    await expect.poll(() => received).toHaveLength(4);
-    await restore();
-    await expect.poll(shop.reopenings, SOON).toBe(1);
-    const ids = await order(app, 'new', 2);
-    await expect.poll(() => received.slice(4).toSorted()).toEqual(ids);
-  });
+  it.each(['its own process', 'another process'])(
+    'delivers outputs to a subscriber in %s after commits were lost',
+    async (where) => {
+      const shop = await newShop();
+      const app = await shop.open();
+      const client = where === 'its own process' ? app : await connectFleet({ store: shop.store, nats: shop.nats });
+      const received: string[] = [];
+      const stop = new AbortController();
+      const subscription = client.subscribe({ name: 'audit', signal: stop.signal }, ({ id }) => received.push(id));
+      onTestFinished(() => (stop.abort(), subscription));
+      const restore = await shop.snapshot();
+      await order(app, 'lost', 4);
+      await expect.poll(() => received).toHaveLength(4);
+      await restore();
+      await expect.poll(shop.reopenings, SOON).toBe(1);
+      const ids = await order(app, 'new', 2);
+      await expect.poll(() => received.slice(4).toSorted()).toEqual(ids);
+    },
+  );
 
-  it('runs after an unconfirmed restart, and repeats an erasure when a copy that is ahead returns', async () => {
+  it('reapplies an erasure lost in a database restart when a node that recorded it returns', async () => {
     const shop = await newShop();
     const first = await shop.open();
     await order(first, 'Quixobar', 1);

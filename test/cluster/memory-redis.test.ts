@@ -74,7 +74,7 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
     expect(await within({ ...other, agent: 'agent:memory/sales' }, textsOf)).toEqual(['for everyone']);
   });
 
-  it('include one that was compacted, and erase from its snapshot', async () => {
+  it('sync with a compacted replica and apply erasures to its snapshot', async () => {
     const [a, b, c] = replicas(3);
     const id = await within({ ...a, redis: undefined, config: { retention: -86_400_000 } }, async (memory) => {
       const secret = await memory.learn({ text: 'the marimba code' });

@@ -78,7 +78,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(await b.get(id)).toBeNull();
   });
 
-  it("recognises a user's learn that a node of 0.3.0 stored, and still stores another user's", async () => {
+  it('deduplicates a learn request that a 0.3.0 node stored, for the same user only', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'b')].map(({ memory }) => memory);
     const sender = { agent: 'agent:notes/writer', idempotencyKey: 'k' };
@@ -89,7 +89,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(textsOf(b)).toEqual(['tea', 'tea']);
   });
 
-  it("stores a user's learn once if a node of 0.3.0 gets its repeat", async () => {
+  it("stores a user's learn request once if a 0.3.0 node receives the retry", async () => {
     const cluster = await servers.create({ partitions: 1 });
     const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'observer')];
     await addEarlierNode(a.node.database);
@@ -107,7 +107,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(textsOf(a.memory)).toEqual(users);
   });
 
-  it("keeps a user's request for the scope agent private on a node of 0.3.0, and attributes a shared one that is repeated", async () => {
+  it("keeps a user's agent-scoped memory private on a 0.3.0 node, and links a repeated shared memory to its user", async () => {
     const cluster = await servers.create({ partitions: 1 });
     const { node, store, memory } = await replica(cluster, 'a');
     const [key, user] = ['c'.repeat(64), userHash('ann')];
@@ -161,7 +161,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     await until(() => memory.engrams().some(({ metadata }) => metadata?.stars === 4));
   });
 
-  it('outlives its only node, and a handler that is taken over recalls the same', async () => {
+  it('survives the loss of its only node, so that a handler recalls the same results after a takeover', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const seen = [];
     const waiter = agent('waiter', { offers: [Find] }, async (query, ctx) => {

@@ -37,10 +37,10 @@ async function startNode(cluster, node) {
   return { app, mesh: app.mesh, own, boot };
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an absent member', () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an offline mesh member', () => {
   const servers = useCluster();
 
-  it('is named by every node, and gets the current value from any', async () => {
+  it('is listed as absent by every node, and gets the current value from any node on its return', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
     const a = await startNode(cluster, 'a');
     const b = await startNode(cluster, 'b');
@@ -68,7 +68,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an absent member', () =>
   }, 300_000);
 
   it.skipIf(released === undefined)(
-    'with SKEIN_TEST_RELEASED, is named while the root runs that release',
+    'with SKEIN_TEST_RELEASED, is listed as absent while the root node runs that release',
     async () => {
       const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
       const bin = realpathSync(released);

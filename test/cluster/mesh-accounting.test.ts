@@ -17,7 +17,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', { timeout: 180_000 }, (
     return { ...clusterPlace(cluster), holders };
   });
 
-  it('the members of another node are paid for, and stop an action when they exceed the budget', async () => {
+  it('spending by members on another node counts against the budget, which stops an action when exceeded', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
     const open = (node) => cluster.open(fleet({ name: 'shop', agents: [idle], budget: { usd: 2 } }), { node });
     const [app] = [await open('a'), await open('b')];

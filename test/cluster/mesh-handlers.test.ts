@@ -22,7 +22,7 @@ export default fleet({ name: 'edge', agents: [lead, voter], budget: { usd: 1 } }
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler', () => {
   const servers = useCluster();
 
-  it('whose node is killed acts once, asks an agent once, pays for its members and is traced', async () => {
+  it('has its mesh operations run once, charged and traced although its node is killed', async () => {
     const [cluster, collector] = await Promise.all([servers.create({ partitions: 3, leaseMs: 10_000 }), startCollector()]);
     const file = cluster.write('fleet.ts', SOURCE);
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };

@@ -3,7 +3,7 @@ import { Decide, office, questions, Quote, reply } from '../features/fleet/mesh/
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a person', { timeout: 180_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a human mesh member', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
   it('answers the questions of every partition after their node has gone', async () => {

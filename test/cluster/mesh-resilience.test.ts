@@ -19,7 +19,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on several nodes
   const servers = useCluster();
   const create = () => servers.create({ leaseMs: 60_000, partitions: 1 });
 
-  it('obey sentences, and stay quarantined when the root changes and their node restarts', async () => {
+  it('obey natural-language commands, and stay quarantined across a root change and a node restart', async () => {
     const cluster = await create();
     const definition = edge(2, { prepare: (_, ctx) => ctx.conflict('already newer') });
     let a = await cluster.open(definition, { node: 'eu-1' });

@@ -40,7 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
   const servers = useCluster();
   const create = (options) => servers.create({ leaseMs: 60_000, partitions: 1, ...options });
 
-  it('leaves no trace until a process joins, and then works from a node without members and from outside', async () => {
+  it('stays inactive until a member joins, and is then usable from any node or external client', async () => {
     const cluster = await create();
     const [a, b] = [await cluster.open(plain, { node: 'a' }), await cluster.open(plain, { node: 'b' })];
     const link = await cluster.link();
@@ -105,7 +105,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect([decision, counts.committed, commits.filter(({ to }) => ['halted', 'broken'].includes(to))]).toEqual(['abort', 0, []]);
   });
 
-  it('runs a local operation while there is no root, and the others when there is one again', async () => {
+  it('runs only local operations until a root node is available again', async () => {
     const cluster = await create();
     const { definition } = edge();
     const [a, b] = [await cluster.open(definition, { node: 'a' }), await cluster.open(definition, { node: 'b' })];
@@ -150,7 +150,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(await mesh.status()).toMatchObject({ active: 2, conflicts: [] });
   });
 
-  it('commits nothing on a node that loses its lease before T', async () => {
+  it('commits nothing on a node that loses its lease before the target time', async () => {
     const cluster = await create({ leaseMs: 2000 });
     const url = new URL(cluster.store);
     const relay = await relayTo(Number(url.port));

@@ -36,7 +36,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     return node;
   };
 
-  it('asks another with messages larger than max_payload, through the seal', async () => {
+  it('exchanges encrypted requests larger than the NATS max_payload with another node', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const [a, b] = [await cluster.join('shop'), await cluster.join('shop')];
     b.serve({
@@ -55,7 +55,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await expect(a.ask({ node: 'nobody' }, { verb: 'echo' })).rejects.toThrow('the node nobody is not up');
   });
 
-  it('alone needs no NATS, and is asked through its home', async () => {
+  it('needs no NATS as the only node, and is reachable through its state directory', async () => {
     const cluster = await servers.create();
     const a = await holding(cluster, new Set(), { nats: undefined });
     expect(await a.ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
@@ -86,7 +86,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
   });
 
-  it('holds only what its labels allow and its code can open, and says why', async () => {
+  it('owns only the hosts that its labels and code support, and reports why it refuses others', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const held = new Set();
     const labels = (index) => (index === 0 ? { region: 'eu' } : {});
@@ -105,7 +105,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await expect.poll(async () => (await next.owners()).map(({ node }) => node)).toEqual(['next', null, null]);
   });
 
-  it('stops before its lease ends while PostgreSQL is away, and comes back, also after a restart of NATS', async () => {
+  it('stops before its lease expires in a PostgreSQL outage, and recovers from that and a NATS restart', async () => {
     const cluster = await servers.create({ leaseMs: 2000 });
     const held = new Set();
     const [a, b] = [await holding(cluster, held), await holding(cluster, held)];
@@ -123,7 +123,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     expect(loads(await cluster.balanced(2))).toEqual([3, 3]);
   });
 
-  it('is refused with the cause, and never with a password', async () => {
+  it('reports why it cannot join, without revealing a password', async () => {
     const cluster = await servers.create();
     const a = await cluster.join('shop', { node: 'a' });
     const elsewhere = await NatsServer.start();

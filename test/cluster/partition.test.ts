@@ -103,7 +103,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     expect([await next[1].result(id), steps]).toEqual(['a paid', 1]);
   });
 
-  it('widen and promote a canary by the sum of their counts', async () => {
+  it('widen and promote a canary based on counts from all partitions', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
     const Probe = defineContract('probe', Type.Object({}));
     const canary = { version: '2', share: 40, maxFailurePercent: 20, handler: async () => 'new' };
@@ -117,7 +117,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     expect(await answers()).toEqual(new Set(['new']));
   });
 
-  it('all roll back a canary that fails, and all follow an operator', async () => {
+  it("all roll back a failing canary, and all apply an operator's decision", async () => {
     const cluster = await servers.create({ leaseMs: 30_000 });
     const Probe = defineContract('probe', Type.Object({ isHard: Type.Boolean() }));
     const handler = ({ isHard }) => (isHard ? Promise.reject(new NonRetryableError('broken')) : 'new');

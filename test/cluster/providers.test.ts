@@ -38,7 +38,7 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
     ['transaction', 'read committed', 3],
     ['transaction', 'serializable', 3],
   ])(
-    'in %s mode and with %s as the default, two nodes work and leave nothing on its connections',
+    'in %s mode and with %s as the default, two nodes leave no session state on pooled connections',
     async ([mode, level, size]) => {
       const cluster = await servers.create({ leaseMs: 20_000 });
       await setIsolation(cluster.store, level);
@@ -66,7 +66,7 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
     },
   );
 
-  it('a wrong password is not taken for an outage', async () => {
+  it('a wrong password is not mistaken for an outage', async () => {
     const url = (await startPgBouncer(servers.postgres, []))(servers.postgres.urlOf('postgres')).replace(PASSWORD, 'wrong');
     await expect(Database.open({ url })).rejects.toMatchObject({
       code: 'failed',
@@ -74,7 +74,7 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
     });
   });
 
-  it('a dropped connection to the pooler is given up, and a slow statement is not', async () => {
+  it('a dropped connection to the pooler times out, but a slow statement does not', async () => {
     const url = (await startPgBouncer(servers.postgres, ['pool_mode = transaction']))(servers.postgres.urlOf('postgres'));
     await expectDroppedToBeFound(url);
   });
@@ -96,7 +96,7 @@ async function expectDroppedToBeFound(url) {
   expect(await behind.query('SELECT 2 AS n')).toEqual([{ n: 2 }]);
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, as a provider offers them,', () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed services', () => {
   const servers = useCluster();
 
   it('three nodes start together although serializable is the default', async () => {
@@ -139,6 +139,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, as a provider offers the
     await expectGreetings(await cluster.open(hello, { store: servers.postgres.urlOf('sql_ascii') }));
   });
 
-  it('a dropped connection is given up, and a slow statement is not', () =>
+  it('a dropped connection times out, but a slow statement does not', () =>
     expectDroppedToBeFound(servers.postgres.urlOf('postgres')));
 });

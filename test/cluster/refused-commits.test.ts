@@ -21,7 +21,7 @@ async function refuse(cluster, text) {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
-  it('makes only the message whose commit is refused a dead letter', async () => {
+  it('dead-letters only the message whose commit the database refuses', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
     const ran = [];
     const handler = async ({ key }, ctx) => {

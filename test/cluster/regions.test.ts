@@ -244,7 +244,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     expect(cluster.events.filter(({ detail }) => /are waiting|run skein verify/.test(detail))).toEqual([]);
   });
 
-  it('is refused if it is missing, wrong or older', async () => {
+  it('is refused if that database is missing, wrong or outdated', async () => {
     const { cluster, eu, inEu } = await create();
     const other = await servers.postgres.createDatabase();
     const open = (regionStores, labels = EU) => cluster.open(clinic(), { labels, regionStores });

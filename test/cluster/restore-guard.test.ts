@@ -90,7 +90,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     };
   });
 
-  it('runs no handler and shows no message until the list has been applied', async () => {
+  it('runs no handler and shows no message until the erasure list has been applied', async () => {
     const place = await newPlace();
     const first = await place.open(desk(({ text }) => text === 'open' && new Promise(() => {})));
     await say(first, 'ann', 'Quixobar');
@@ -138,7 +138,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([effects, await say(app, 'ann')]).toEqual([['charge', 'refund', 'refund'], '']);
   });
 
-  it('does not trust the copy of a node that another has outlived, or one that is older than the backup', async () => {
+  it('does not trust the erasure log of a retired or outdated node', async () => {
     const place = await newPlace();
     const old = (node) => ({ node, home: place.cluster.homeOf(node) });
     await (await place.open(desk(), old('retired'))).close();
@@ -162,7 +162,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await say(await restored.open(desk(), old('b')), 'ann')).toBe('back');
   });
 
-  it('is only degraded without end users, but waits if it has remote members', async () => {
+  it('starts degraded if it has no end users, but waits for the erasure list if it has remote members', async () => {
     const Job = defineContract('job', Type.Object({}));
     const jobs = fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => null)] });
     const place = await newPlace();
@@ -188,7 +188,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await (await node.app).mesh.revoke(['kiosk'])).toMatchObject([{ revokedAt: 2 }]);
   });
 
-  it('takes a dump of 0.3.0 for a restore but not an upgrade, and an earlier witness reveals a snapshot', async () => {
+  it('distinguishes a restored 0.3.0 dump or snapshot from an in-place upgrade', async () => {
     const place = await newPlace();
     const asEarlier = async (where) => {
       rmSync(join(place.home, 'cluster/shop/erasures.position'));
@@ -211,7 +211,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect((await start(restored, { home: place.home })).reason).toContain(APPLY);
   });
 
-  it('follows a failover, and a new node takes an unseen one for a restore', async () => {
+  it('treats a database failover as a restore only on a new node that did not observe it', async () => {
     const place = await ownServer();
     const timeline = () => place.postgres.program('psql', place.store, '-XAtc', 'SELECT timeline FROM skein.erasure_origin');
     const running = await place.open(desk());
@@ -472,7 +472,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect([logs('Quixobar'), logs('Zanzubar')]).toEqual([0, 1]);
   });
 
-  it('a starting node outlasts a connection timeout', async () => {
+  it('a starting node survives a connection timeout', async () => {
     const place = await newPlace();
     const url = new URL(place.cluster.store);
     const { port, hostname } = url;

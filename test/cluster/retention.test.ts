@@ -9,7 +9,7 @@ import { hasCluster, until, useCluster } from './cluster.ts';
 /** Idempotency keys stay for a day by the database's clock. */
 const KEYS = ['record host/seen', 'fleet_key'];
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { timeout: 600_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, history retention', { timeout: 600_000 }, () => {
   const servers = useCluster();
 
   async function newPlace(partitions = 2) {
@@ -43,7 +43,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
 
   retentionTests(newPlace);
 
-  it('a node that was away still witnesses, a changed subtree root is found, and old claims expire', async () => {
+  it('expires old claims while verification still works for a returning node and detects a changed subtree root', async () => {
     const place = await newPlace(1);
     const Note = defineContract('note', Type.Object({}));
     const desk = agent('desk', { offers: [Note] }, (_, ctx) => {

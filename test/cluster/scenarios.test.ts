@@ -6,12 +6,13 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, application scenarios on a cluster', { timeout: 180_000 }, () => {
   const servers = useCluster();
-  describe('of two nodes that they share', () =>
+  describe('sharing two nodes', () =>
     sharedFleetScenarios(async (definition) => {
       const cluster = await servers.create({ keep: true, leaseMs: 30_000, partitions: 2 });
       const nodes = await Promise.all([cluster.open(definition), cluster.open(definition)]);
       await cluster.balanced(2);
       return nodes;
     }));
-  describe('of their own', () => ownFleetScenarios(async () => clusterPlace(await servers.create({ partitions: 2 }))));
+  describe('with a separate cluster each', () =>
+    ownFleetScenarios(async () => clusterPlace(await servers.create({ partitions: 2 }))));
 });

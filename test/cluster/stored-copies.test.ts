@@ -69,7 +69,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     expect(await place.references()).toEqual([]);
   });
 
-  it('any value is whole in the view, in a search, after a pruning and after a restart', async () => {
+  it('a deduplicated value reads back intact in the SQL view and in search, also after pruning and a restart', async () => {
     const place = await newPlace();
     const first = await place.open(waiting);
     await Promise.all(VALUES.map((value, n) => first.send(Keep, { who: `user ${n % 2}`, n, value }, { id: `job ${n}` })));
@@ -100,7 +100,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     expect(await place.references()).toEqual([]);
   });
 
-  it('prunings and erasures beside commits lose no value and leave none', async () => {
+  it('pruning and erasure concurrent with commits neither lose nor orphan a value', async () => {
     const place = await newPlace();
     const app = await place.open(pipeline().definition);
     const send = (who) => Promise.all(Array.from({ length: 12 }, () => app.call(Process, newItem(who))));
@@ -128,7 +128,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     },
   );
 
-  it('a key that is added later encrypts the shared values, which outlast its rotation', async () => {
+  it('a key that is added later encrypts deduplicated values, which survive its rotation', async () => {
     const place = await newPlace();
     const plain = await place.open(waiting);
     await plain.send(Keep, { who: 'ann', n: 0, value: VALUES[0] }, { id: 'job' });
@@ -144,7 +144,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     await expectVerified({ flags: ['--home', place.home] });
   });
 
-  it('the store shares no value until the nodes and commands of 0.4.0 are refused', async () => {
+  it('the store deduplicates values only once 0.4.0 nodes and commands are locked out', async () => {
     const place = await newPlace();
     const { database } = await place.cluster.join('other');
     const settings = await ensureFleetSettings(database, 'shop', place.cluster.settings);
@@ -161,7 +161,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     await expect(migrate(database, 'history', ['its only step'], undefined, 2)).rejects.toThrow('use a newer Skein');
   });
 
-  it('steps share no value until the last node of an earlier release has left', async () => {
+  it('step results are deduplicated only after the last node of an earlier release has left', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const { database } = await cluster.join('other');
     const settings = await ensureFleetSettings(database, 'shop', cluster.settings);

@@ -76,7 +76,7 @@ function timelineTests(open) {
     });
   const waits = async (id, ...expected) => (await shows(id, { waits: expected })).waits[0];
   const inAbout = (ms) => expect.closeTo(Date.now() + ms, -6);
-  const saying = (text) => expect.stringContaining(text);
+  const containing = (text) => expect.stringContaining(text);
 
   beforeAll(async () => void ({ api, app, explain, address } = await open(definition)), 120_000);
   afterAll(async () => {
@@ -84,17 +84,17 @@ function timelineTests(open) {
     await api.close();
   }, 120_000);
 
-  it('say until when a message sleeps, awaits a signal, retries, is delayed or is debounced', async () => {
+  it('show until when a message sleeps, awaits a signal, retries, is delayed or is debounced', async () => {
     await waits(await send('sleep'), { kind: 'sleep', until: inAbout(3 * DAY) });
     await waits(await send('signal'), { kind: 'signal', name: 'go', until: inAbout(DAY) });
-    await waits(await send('retry'), { kind: 'retry', until: expect.any(Number), reason: saying('1 failed attempt') });
+    await waits(await send('retry'), { kind: 'retry', until: expect.any(Number), reason: containing('1 failed attempt') });
     await waits(await send('step'), { kind: 'retry', name: 'book', until: expect.any(Number) });
     await waits(await send('plain', {}, { delayMs: DAY }), { kind: 'delay', until: inAbout(DAY) });
     await waits(await send('debounce'), { kind: 'debounce', until: inAbout(DAY) });
   });
 
-  it('name the call, approval or earlier message that holds one up, also in skein explain', async () => {
-    await waits(await send('approval'), { kind: 'approval', reason: saying('a person decides') });
+  it('name the call, approval or earlier message that blocks a message, also in skein explain', async () => {
+    await waits(await send('approval'), { kind: 'approval', reason: containing('a person decides') });
     const first = await send('call', { key: 'same' });
     const {
       waits: [call, sleep],
@@ -117,14 +117,18 @@ function timelineTests(open) {
   it('name the rate limit, budget or breaker that holds a message back', async () => {
     for (const [name, state, wait] of [
       ['rate', 'completed', { kind: 'rate-limit', until: inAbout(DAY) }],
-      ['user-rate', 'completed', { kind: 'rate-limit', until: inAbout(DAY), reason: saying('each user') }],
-      ['user-budget', 'completed', { kind: 'budget', reason: saying('each user, $1') }],
-      ['breaker', 'failed', { kind: 'breaker', reason: saying('the courier is down') }],
+      ['user-rate', 'completed', { kind: 'rate-limit', until: inAbout(DAY), reason: containing('each user') }],
+      ['user-budget', 'completed', { kind: 'budget', reason: containing('each user, $1') }],
+      ['breaker', 'failed', { kind: 'breaker', reason: containing('the courier is down') }],
     ]) {
       await shows(await send(name, { key: name }), { state });
       await waits(await send(name, { key: name }), wait);
     }
-    await waits(await send('budget'), { kind: 'budget', name: 'spend', reason: saying('of budget, $1, which does not renew') });
+    await waits(await send('budget'), {
+      kind: 'budget',
+      name: 'spend',
+      reason: containing('of budget, $1, which does not renew'),
+    });
     await waits(await send('budget'), { kind: 'budget', name: '' });
   });
 
@@ -141,7 +145,7 @@ function timelineTests(open) {
     const pathOf = (event) => (event === undefined ? [] : [...pathOf(items.find(({ id }) => id === event.parent)), event.kind]);
     const [charge, book] = items.filter(({ kind }) => kind === 'step');
     expect(charge.cost).toEqual({ usd: 0.25, tokens: 7 });
-    expect(book).toMatchObject({ parent: charge.parent, error: { name: 'TypeError', stack: saying('timelines.test.ts') } });
+    expect(book).toMatchObject({ parent: charge.parent, error: { name: 'TypeError', stack: containing('timelines.test.ts') } });
     expect(pathOf(items.find((one) => one.agent === 'plain'))).toEqual(['message', 'attempt', 'call', 'message', 'attempt']);
 
     for (let i = 0; i < 5; i++) await shows(await send('order'), { state: 'completed' });
@@ -173,19 +177,22 @@ function timelineTests(open) {
     const read = () =>
       api.get(`/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(steps[2].id)}`, { as: 'viewer' });
     const cost = { tokens: 120, outputTokens: 20, usd: 0.0006 };
-    const said = (role, text) => ({ role, parts: [{ type: 'text', text }] });
+    const textMessage = (role, text) => ({ role, parts: [{ type: 'text', text }] });
     const before = [
-      said('system', 'Be brief.'),
-      said('user', 'Please refund A-1'),
+      textMessage('system', 'Be brief.'),
+      textMessage('user', 'Please refund A-1'),
       { role: 'assistant', parts: [{ type: 'tool-call', name: 'refund', value: { order: 'A-1' } }], cost },
       { role: 'tool', parts: [{ type: 'tool-result', name: 'refund', value: { paid: 5 } }] },
     ];
     await eventually(async () =>
-      expect((await read()).body).toMatchObject({ streaming: true, messages: [...before, said('assistant', 'The tool ')] }),
+      expect((await read()).body).toMatchObject({
+        streaming: true,
+        messages: [...before, textMessage('assistant', 'The tool ')],
+      }),
     );
     resolve();
     await shows(id, { state: 'completed', cost: { tokens: 240 } });
-    const answer = { ...said('assistant', 'The tool said: {"paid":5}'), cost };
+    const answer = { ...textMessage('assistant', 'The tool said: {"paid":5}'), cost };
     expect((await read()).body).toEqual({
       model: 'small',
       streaming: false,
@@ -207,11 +214,11 @@ function timelineTests(open) {
     expect(await Promise.all(calls.map(read))).toMatchObject([expected, expected]);
   });
 
-  it('name a halt, and a stopped fleet', async () => {
+  it('name a halt or a stopped fleet as the reason why a message waits', async () => {
     gate.resolve();
     expect((await api.post('/halts', { scope: 'agent/plain', reason: 'maintenance' })).status).toBeLessThan(300);
     const id = await send('plain');
-    await waits(id, { kind: 'halt', reason: saying('maintenance') });
+    await waits(id, { kind: 'halt', reason: containing('maintenance') });
     await app.close();
     await waits(id, { kind: 'stopped' }, { kind: 'halt' });
     const client = await connectFleet({ ...address, name: 'jobs', queueWhenDown: true });

@@ -20,7 +20,7 @@ const source = (sdks, url) => `import { currentStep } from 'skein/ai-sdk';
   });
   export default fleet({ name: 'shop', agents: [desk] });`;
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a tool call keeps its key', { timeout: 400_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a tool call keeps its idempotency key', { timeout: 400_000 }, () => {
   const servers = useCluster();
 
   async function setUp() {

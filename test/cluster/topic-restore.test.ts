@@ -48,7 +48,7 @@ function shop(source, payments, { afterCharge, ...more } = {}) {
   return fleet({ name: 'shop', agents: [desk, cashier], sources: [{ contract: Order, ...source }], ...more });
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeout: 400_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, reprocessing of topic records', { timeout: 400_000 }, () => {
   const servers = useCluster();
   const newCluster = () => servers.create({ partitions: 3, leaseMs: 30_000 });
 
@@ -105,7 +105,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
       await restored.close();
     });
 
-    it('charges for an equal record of a recreated topic', async () => {
+    it('treats an identical record in a recreated topic as new work', async () => {
       const topic = await newTopic();
       const payments = new Payments();
       for (const count of [1, 2]) {
@@ -118,7 +118,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
       expect(payments.chargedOrders).toEqual([0, 0]);
     });
 
-    it('reaches the reader of a sink once', async () => {
+    it("delivers each output to a sink's consumer once", async () => {
       const topic = await newTopic();
       const sunk = await newTopic();
       const seen = [];
@@ -160,20 +160,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     beforeAll(async () => void (broker = await startKafka()), 300_000);
     afterAll(() => broker?.stop());
 
-    it.each(Object.keys(deployments))('charges for a recreated topic with the same timestamps, %s', async (mode) => {
-      const topic = `t${(names += 1)}`;
-      const payments = new Payments();
-      const deployment = await deployments[mode]();
-      for (const n of [0, 1, 2]) {
-        await broker.createTopic(topic);
-        await broker.produceTo(topic, 0, [{ value: Buffer.from(orders(n, n + 1)[0]), timestamp: STARTED_AT }]);
-        const app = await deployment.open(shop({ kafka: { brokers: broker.brokers }, topic }, payments));
-        await until(() => payments.chargedOrders.includes(n));
-        await app.drain();
-        await broker.deleteTopic(topic);
-      }
-      expect(payments.chargedOrders).toEqual([0, 1, 2]);
-    });
+    it.each(Object.keys(deployments))(
+      'treats the records of a recreated topic with the same timestamps as new work, %s',
+      async (mode) => {
+        const topic = `t${(names += 1)}`;
+        const payments = new Payments();
+        const deployment = await deployments[mode]();
+        for (const n of [0, 1, 2]) {
+          await broker.createTopic(topic);
+          await broker.produceTo(topic, 0, [{ value: Buffer.from(orders(n, n + 1)[0]), timestamp: STARTED_AT }]);
+          const app = await deployment.open(shop({ kafka: { brokers: broker.brokers }, topic }, payments));
+          await until(() => payments.chargedOrders.includes(n));
+          await app.drain();
+          await broker.deleteTopic(topic);
+        }
+        expect(payments.chargedOrders).toEqual([0, 1, 2]);
+      },
+    );
 
     topicCases(async () => {
       const topic = `t${(names += 1)}`;
@@ -186,7 +189,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     });
   });
 
-  it('has the keys of an invalid record whose dead letter was retried', async () => {
+  it('reuses the idempotency keys of an invalid record whose dead letter was retried', async () => {
     const topic = await newStream();
     const payments = new Payments();
     let isFixed = false;
@@ -203,7 +206,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     expect(payments.chargedOrders).toEqual([0]);
   });
 
-  it('has the same keys in any partition, and in a fleet that it calls', async () => {
+  it('uses the same idempotency keys in any partition and in a called fleet', async () => {
     const lives = [workShop(), workShop(true)];
     for (const [index, life] of lives.entries()) {
       const cluster = await servers.create({ partitions: 2 + index, leaseMs: 30_000 });
@@ -215,11 +218,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
     expect(new Set(Object.values(lives[0].keys)).size).toBe(3 * KEYS_PER_ORDER);
   });
 
-  it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, keeps its keys as partitions move between releases', async () => {
-    const topic = await newStream();
-    const cluster = await newCluster();
-    const log = cluster.write('keys.log', '');
-    const program = `import { appendFileSync } from 'node:fs';
+  it.skipIf(released === undefined)(
+    'with SKEIN_TEST_RELEASED, keeps idempotency keys as partitions move between releases',
+    async () => {
+      const topic = await newStream();
+      const cluster = await newCluster();
+      const log = cluster.write('keys.log', '');
+      const program = `import { appendFileSync } from 'node:fs';
       import { agent, defineContract, fleet, Type } from 'skein/fleet';
       const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
       const cashier = agent('cashier', { inputs: [Order] }, ({ n }, ctx) => ctx.step('charge', ({ idempotencyKey }) => {
@@ -227,47 +232,48 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, repeated work', { timeou
         throw new Error('no answer');
       }, { maxAttempts: Infinity, backoff: { initialMs: 2000, maxMs: 2000 } }));
       export default fleet({ name: 'shop', agents: [cashier], sources: [{ contract: Order, ...${JSON.stringify(topic.source)} }] });`;
-    const earlier = new TestCluster(cluster.settings);
-    onTestFinished(() => earlier.close());
-    const cli = realpathSync(released);
-    rmSync(join(earlier.directory, 'node_modules/skein'));
-    symlinkSync(cli.slice(0, cli.lastIndexOf('/dist/')), join(earlier.directory, 'node_modules/skein'));
-    const up = (project, node, options) =>
-      project.up(project.write('fleet.mjs', program), { node, env: { LABEL: node }, ...options });
-    const tries = () =>
-      readFileSync(log, 'utf8')
-        .split('\n')
-        .slice(0, -1)
-        .map((line) => line.split(' '));
-    const triedBy = (node) => new Set(tries().flatMap(([by, n]) => (by === node ? [Number(n)] : [])));
+      const earlier = new TestCluster(cluster.settings);
+      onTestFinished(() => earlier.close());
+      const cli = realpathSync(released);
+      rmSync(join(earlier.directory, 'node_modules/skein'));
+      symlinkSync(cli.slice(0, cli.lastIndexOf('/dist/')), join(earlier.directory, 'node_modules/skein'));
+      const up = (project, node, options) =>
+        project.up(project.write('fleet.mjs', program), { node, env: { LABEL: node }, ...options });
+      const tries = () =>
+        readFileSync(log, 'utf8')
+          .split('\n')
+          .slice(0, -1)
+          .map((line) => line.split(' '));
+      const triedBy = (node) => new Set(tries().flatMap(([by, n]) => (by === node ? [Number(n)] : [])));
 
-    const old = await up(earlier, 'old', { cli: [cli] });
-    await topic.publish(orders(0, 10));
-    await until(() => triedBy('old').size === 10);
-    const trial = await up(cluster, 'trial');
-    await cluster.balanced(2);
-    await topic.publish(orders(10, 40));
-    await until(() => [...triedBy('trial')].some((n) => n >= 10));
-    await trial.kill();
-    await until(() => triedBy('old').size === 40);
-    await up(cluster, 'new');
-    await old.kill();
-    const link = await cluster.link();
-    await until(async () => everyNodeSupports({ nodes: await link.nodes() }, 'work-ids'));
-    await until(() => triedBy('new').size === 40);
-    // The node reads the roster at intervals, so the next few orders may still get keys of the earlier form.
-    const withWorkKey = () => [...new Set(tries().flatMap(([, n, key]) => (key.startsWith('skein-work/') ? [Number(n)] : [])))];
-    let placed = 40;
-    do {
-      const order = placed++;
-      await topic.publish(orders(order, placed));
-      await until(() => triedBy('new').has(order));
-    } while (withWorkKey().length === 0);
-    const seen = tries().length;
-    const retried = () => new Set(tries().flatMap(([, n], index) => (index >= seen ? [n] : [])));
-    await until(() => retried().size === placed);
-    expect(new Set(tries().map(([, , key]) => key)).size).toBe(placed);
-    if (releasedVersion === '0.4.0') expect(withWorkKey()).toEqual([placed - 1]);
-    else expect(withWorkKey()).toHaveLength(placed);
-  });
+      const old = await up(earlier, 'old', { cli: [cli] });
+      await topic.publish(orders(0, 10));
+      await until(() => triedBy('old').size === 10);
+      const trial = await up(cluster, 'trial');
+      await cluster.balanced(2);
+      await topic.publish(orders(10, 40));
+      await until(() => [...triedBy('trial')].some((n) => n >= 10));
+      await trial.kill();
+      await until(() => triedBy('old').size === 40);
+      await up(cluster, 'new');
+      await old.kill();
+      const link = await cluster.link();
+      await until(async () => everyNodeSupports({ nodes: await link.nodes() }, 'work-ids'));
+      await until(() => triedBy('new').size === 40);
+      // The node reads the roster at intervals, so the next few orders may still get keys of the earlier form.
+      const withWorkKey = () => [...new Set(tries().flatMap(([, n, key]) => (key.startsWith('skein-work/') ? [Number(n)] : [])))];
+      let placed = 40;
+      do {
+        const order = placed++;
+        await topic.publish(orders(order, placed));
+        await until(() => triedBy('new').has(order));
+      } while (withWorkKey().length === 0);
+      const seen = tries().length;
+      const retried = () => new Set(tries().flatMap(([, n], index) => (index >= seen ? [n] : [])));
+      await until(() => retried().size === placed);
+      expect(new Set(tries().map(([, , key]) => key)).size).toBe(placed);
+      if (releasedVersion === '0.4.0') expect(withWorkKey()).toEqual([placed - 1]);
+      else expect(withWorkKey()).toHaveLength(placed);
+    },
+  );
 });

@@ -65,7 +65,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     return { cluster, running };
   }
 
-  it.each(['embedded', 'clustered'])('(%s) passes refused outputs, whose retry publishes them', async (mode) => {
+  it.each(['embedded', 'clustered'])('(%s) dead-letters refused outputs and publishes them on retry', async (mode) => {
     const { nats, streams, add, keys } = await newServer();
     await add('out', { max_msg_size: 5000 });
     const { running } = await deploy(mode, shop([{ nats, subject: 'out' }]));
@@ -83,7 +83,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     expect(await details(running)).toEqual([expect.stringContaining('output 4')]);
   });
 
-  it.each(['embedded', 'clustered'])('(%s) keeps the largest and the deepest output as dead letters', async (mode) => {
+  it.each(['embedded', 'clustered'])('(%s) dead-letters outputs of maximum size and nesting depth', async (mode) => {
     const size = 16 * 2 ** 20;
     const server = await NatsServer.configured('max_payload: 20MB');
     onTestFinished(() => server.stop());
@@ -108,86 +108,89 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     expect([lengths.toSorted((a, b) => a - b), await details(running)]).toEqual([[6, deep.length, size], []]);
   });
 
-  it.each(['embedded', 'clustered'])('(%s) passes a refused output beside a full queue, and erases its letter', async (mode) => {
-    const [{ nats, add, keys }, gate] = [await newServer(), Promise.withResolvers()];
-    const answer = agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) =>
-      ctx.emit(Out, row(user, user === 'u3' ? 1 : 9000)),
-    );
-    const slow = agent('slow', { inputs: [Go], waitingMax: 64 }, () => gate.promise);
-    const { running } = await deploy(mode, shop([{ nats, subject: 'out' }], { agents: [answer, slow] }));
-    for (const user of ['u1', 'u2', 'u3']) await running.call(Ask, { user });
-    const sends = Promise.all(Array.from({ length: 200 }, () => running.send(Go, [])));
-    await until(async () => (await running.status()).open >= (mode === 'embedded' ? 48 : 96));
-    await add('out', { max_msg_size: 5000 });
-    await until(async () => (await details(running)).length === 2 && (await keys('out')).includes('u3'));
-    expect((await running.forgetUser('u1')).unreached).toEqual([]);
-    gate.resolve();
-    await sends;
-    await running.settled();
-    expect(await details(running)).toEqual([expect.stringContaining('could not publish')]);
-    expect([(await running.exportUser('u1')).messages, (await running.exportUser('u2')).messages.length > 0]).toEqual([[], true]);
-  });
-
   it.each(['embedded', 'clustered'])(
-    '(%s) stores no letter of a user during their erasure, which waits for one',
+    '(%s) dead-letters a refused output despite a full queue, and can erase that dead letter',
     async (mode) => {
-      const { running } = await deploy(
-        mode,
-        shop([], { agents: [agent('answer', { inputs: [Ask], outputs: [Out] }, () => {})] }),
+      const [{ nats, add, keys }, gate] = [await newServer(), Promise.withResolvers()];
+      const answer = agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) =>
+        ctx.emit(Out, row(user, user === 'u3' ? 1 : 9000)),
       );
-      const directory =
-        mode === 'embedded' ? partitionDirectory(running.home, 'shop', 0) : dirname(recordPath(running.home, 'shop'));
-      const copy = (user, work = async () => {}) =>
-        copyUnlessErasing(directory, userHash(user), work).then(
-          () => true,
-          () => false,
-        );
-      const gate = Promise.withResolvers();
-      const late = copy('u1', () => gate.promise.then(() => running.call(Ask, { user: 'u1' })));
-      const erasure = running.forgetUser('u1');
-      await until(async () => !(await copy('u1')));
-      expect(await copy('u2')).toBe(true);
+      const slow = agent('slow', { inputs: [Go], waitingMax: 64 }, () => gate.promise);
+      const { running } = await deploy(mode, shop([{ nats, subject: 'out' }], { agents: [answer, slow] }));
+      for (const user of ['u1', 'u2', 'u3']) await running.call(Ask, { user });
+      const sends = Promise.all(Array.from({ length: 200 }, () => running.send(Go, [])));
+      await until(async () => (await running.status()).open >= (mode === 'embedded' ? 48 : 96));
+      await add('out', { max_msg_size: 5000 });
+      await until(async () => (await details(running)).length === 2 && (await keys('out')).includes('u3'));
+      expect((await running.forgetUser('u1')).unreached).toEqual([]);
       gate.resolve();
-      expect([await late, (await erasure).messages]).toEqual([true, 1]);
-      // A node that has just started may repeat the erasure in the background.
-      await expect.poll(() => copy('u1'), { timeout: 60_000 }).toBe(true);
+      await sends;
+      await running.settled();
+      expect(await details(running)).toEqual([expect.stringContaining('could not publish')]);
+      expect([(await running.exportUser('u1')).messages, (await running.exportUser('u2')).messages.length > 0]).toEqual([
+        [],
+        true,
+      ]);
     },
   );
 
-  it.each(['embedded', 'clustered'])('(%s) shows its outage, and keeps more than keepOutputs', async (mode) => {
-    const { nats, add, keys } = await newServer();
-    await add('fast');
-    const sinks = ['late', 'fast'].map((subject) => ({ nats, subject, name: subject }));
-    const { cluster, running } = await deploy(mode, shop(sinks, { keepOutputs: 2 }));
-    const sent = Array.from({ length: 600 }, (_, i) => `k${i}`);
-    for (let i = 0; i < sent.length; i += 100)
-      await running.call(
-        Go,
-        sent.slice(i, i + 100).map((key) => row(key)),
+  it.each(['embedded', 'clustered'])('(%s) leaves no dead letter of a user who is being erased concurrently', async (mode) => {
+    const { running } = await deploy(mode, shop([], { agents: [agent('answer', { inputs: [Ask], outputs: [Out] }, () => {})] }));
+    const directory =
+      mode === 'embedded' ? partitionDirectory(running.home, 'shop', 0) : dirname(recordPath(running.home, 'shop'));
+    const copy = (user, work = async () => {}) =>
+      copyUnlessErasing(directory, userHash(user), work).then(
+        () => true,
+        () => false,
       );
-    await until(async () => (await keys('fast')).length === 600 && (await gauge(running, 'skein_connector_lag')) === 600);
-    expect(await gauge(running, 'skein_connector_failing')).toBe(1);
-    expect(await until(() => gauge(running, 'skein_store_bytes'))).toBeGreaterThan(10_000);
-
-    const late = { role: 'sink', topic: 'nats:late', lag: 600, failing: true, cause: expect.stringContaining('stream') };
-    const vitals = { connectors: [late, { topic: 'nats:fast', failing: false }], storeBytes: expect.any(Number) };
-    const status = JSON.parse((await cluster.skein(['status', '--json', '--home', running.home])).stdout);
-    expect(status.flows).toMatchObject([vitals]);
-    expect(status.attention.filter(({ kind }) => kind === 'connector')).toMatchObject([
-      { what: expect.stringContaining('the sink nats:late is failing, with a lag of 600') },
-    ]);
-    const api = await startApi({ cwd: cluster.directory, home: running.home });
-    onTestFinished(() => api.close());
-    expect((await api.get('/fleets/shop')).body).toMatchObject(vitals);
-    if (mode === 'clustered') await until(() => running.host.alerts.some(({ rule }) => rule === 'connector-failing'));
-
-    await add('late');
-    await until(async () => (await running.status()).outputs.first === 599);
-    expect([await keys('late'), await details(running)]).toEqual([sent, []]);
-    await until(async () => (await gauge(running, 'skein_connector_failing')) === 0);
+    const gate = Promise.withResolvers();
+    const late = copy('u1', () => gate.promise.then(() => running.call(Ask, { user: 'u1' })));
+    const erasure = running.forgetUser('u1');
+    await until(async () => !(await copy('u1')));
+    expect(await copy('u2')).toBe(true);
+    gate.resolve();
+    expect([await late, (await erasure).messages]).toEqual([true, 1]);
+    // A node that has just started may repeat the erasure in the background.
+    await expect.poll(() => copy('u1'), { timeout: 60_000 }).toBe(true);
   });
 
-  it('waits for a full stream without repeats, and passes an output that can never fit', async () => {
+  it.each(['embedded', 'clustered'])(
+    '(%s) reports an outage and retains unpublished outputs beyond keepOutputs',
+    async (mode) => {
+      const { nats, add, keys } = await newServer();
+      await add('fast');
+      const sinks = ['late', 'fast'].map((subject) => ({ nats, subject, name: subject }));
+      const { cluster, running } = await deploy(mode, shop(sinks, { keepOutputs: 2 }));
+      const sent = Array.from({ length: 600 }, (_, i) => `k${i}`);
+      for (let i = 0; i < sent.length; i += 100)
+        await running.call(
+          Go,
+          sent.slice(i, i + 100).map((key) => row(key)),
+        );
+      await until(async () => (await keys('fast')).length === 600 && (await gauge(running, 'skein_connector_lag')) === 600);
+      expect(await gauge(running, 'skein_connector_failing')).toBe(1);
+      expect(await until(() => gauge(running, 'skein_store_bytes'))).toBeGreaterThan(10_000);
+
+      const late = { role: 'sink', topic: 'nats:late', lag: 600, failing: true, cause: expect.stringContaining('stream') };
+      const vitals = { connectors: [late, { topic: 'nats:fast', failing: false }], storeBytes: expect.any(Number) };
+      const status = JSON.parse((await cluster.skein(['status', '--json', '--home', running.home])).stdout);
+      expect(status.flows).toMatchObject([vitals]);
+      expect(status.attention.filter(({ kind }) => kind === 'connector')).toMatchObject([
+        { what: expect.stringContaining('the sink nats:late is failing, with a lag of 600') },
+      ]);
+      const api = await startApi({ cwd: cluster.directory, home: running.home });
+      onTestFinished(() => api.close());
+      expect((await api.get('/fleets/shop')).body).toMatchObject(vitals);
+      if (mode === 'clustered') await until(() => running.host.alerts.some(({ rule }) => rule === 'connector-failing'));
+
+      await add('late');
+      await until(async () => (await running.status()).outputs.first === 599);
+      expect([await keys('late'), await details(running)]).toEqual([sent, []]);
+      await until(async () => (await gauge(running, 'skein_connector_failing')) === 0);
+    },
+  );
+
+  it('waits on a full stream without duplicates, but dead-letters an output that can never fit', async () => {
     const { nats, streams, add, keys } = await newServer();
     await add('out', { max_msgs: 2, max_bytes: 5000, discard: 'new' });
     const running = await embed(shop([{ nats, subject: 'out' }]), newProject().homeOf('a'));
@@ -255,7 +258,7 @@ describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {
     return records;
   }
 
-  it('stores the records beside a refused one once, and publishes that on a retry', async () => {
+  it('publishes the rest of a batch once, and its refused record on retry', async () => {
     await broker.createTopic('small');
     const admin = await client('Admin');
     const limit = async (value) => {
@@ -283,7 +286,7 @@ describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {
     );
   });
 
-  it("maps keys as Kafka's producer does if it is new, and otherwise as before until it is told to change", async () => {
+  it("partitions keys like Kafka's producer if it is new, and otherwise keeps its mapping until reconfigured", async () => {
     // The hashes are those of Kafka's own test of `Utils.murmur2`.
     const hashes = { 21: -973_932_308, foobar: -790_332_482, abc: 479_470_107 };
     const placed = (toPositive) => Object.entries(hashes).map(([key, hash]) => [key, toPositive(hash) % 3]);

@@ -84,7 +84,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it.each(hasCluster ? ['embedded', 'in a cluster'] : ['embedded'])(
-    'doubles nothing of an unfinished batch after its idempotency keys have expired, %s',
+    'duplicates no record of an unfinished batch after its idempotency keys have expired, %s',
     async (mode) => {
       const [topic, gate] = [await newTopic(), Promise.withResolvers()];
       const where = mode === 'embedded' ? newProject().homeOf('a') : await servers.create({ partitions: 2, leaseMs: 30_000 });
@@ -102,7 +102,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'continues where the broker says, if the fleet has no position',
+    "continues from the broker's offset if the fleet has none stored",
     async () => {
       const topic = await newTopic();
       await topic.publish(json([1, 2]));
@@ -118,7 +118,7 @@ function sharedCases(newTopic, servers) {
     ['latest', 'its own'],
     ['latest', 'the default'],
   ])(
-    'replays from its first start, the %s record, after a restore from before its first connection, with %s name',
+    'replays from its original start (the %s record) after a restore that predates its first connection, with %s name',
     async (from, name) => {
       const topic = await newTopic();
       const source = { ...topic.source, ...(name === 'the default' && { name: undefined }), from };
@@ -491,7 +491,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
-      'drops repeats by a field named id only if it is asked to',
+      'deduplicates by a field named id only if configured to',
       async () => {
         const topic = await newStream();
         await topic.publish([
@@ -595,7 +595,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         const events = [];
         const { running, receives } = await read(source, undefined, { onEvent: ({ detail }) => events.push(detail) });
         await receives(1);
-        const goesOn = async (cause, numbers) => {
+        const expectProgress = async (cause, numbers) => {
           await until(async () => cause.test(await problems(running)));
           events.length = 0;
           for (const n of numbers) {
@@ -608,7 +608,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
 
         second.kill('SIGSTOP'); // it stays the leader until its session expires
         const late = await read({ ...source, name: 'late' });
-        await goesOn(/partition 0 cannot be read/, [2, 3]);
+        await expectProgress(/partition 0 cannot be read/, [2, 3]);
         expect(await late.receives(3)).toEqual([2, 3]);
         second.kill('SIGCONT');
         expect([await late.receives(1), await letters(late.running)]).toEqual([[1, 2, 3], []]);
@@ -616,7 +616,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await until(async () => (await problems(running)) === '');
 
         second.kill('SIGTERM');
-        await goesOn(/no broker is the leader/, [4, 5]);
+        await expectProgress(/no broker is the leader/, [4, 5]);
         expect(await (await read({ ...source, name: 'later' })).receives(5)).toEqual([2, 3, 4, 5]);
         expect([await receives(), await letters(running)]).toEqual([[1, 2, 3, 4, 5], []]);
       },

@@ -34,7 +34,7 @@ const PROGRAM = `import { agent, fleet } from 'skein/fleet';
   console.log('open');`;
 
 describe.skipIf(!hasCluster || !hasKafka)('with PostgreSQL and NATS, and with Kafka, a fleet', () => {
-  it(`has each of ${TOTAL} records once after kills, added partitions, poison records, a refused output and a restore`, async () => {
+  it(`processes each of ${TOTAL} records once despite kills, added partitions, poison records, a refused output and a restore`, async () => {
     const [project, server] = [new TestCluster({}), await NatsServer.start()];
     onTestFinished(() => project.close());
     onTestFinished(() => server.stop());

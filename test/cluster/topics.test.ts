@@ -160,7 +160,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
   }, 180_000);
 
   it.each(SOAK ? ['fleet/shop', 'host/flow', 'global'] : ['fleet/shop'])(
-    'hold a source and a sink from a halt of %s until the resume',
+    'pause sources and sinks during a halt of %s',
     async (scope) => {
       const [{ source, streams, publish, consumer }, project] = [await newStream(), newProject()];
       await streams.add({ name: 'out', subjects: ['out'] });
@@ -313,7 +313,7 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     }, 180_000);
 
   // The last test, because it stops the broker.
-  it('a source and a sink lose and double nothing when their process is killed', async () => {
+  it('a source and a sink neither lose nor duplicate records when their process is killed', async () => {
     const project = newProject();
     for (const topic of ['in', 'out']) await broker.createTopic(topic);
     const [kafka, home, kills, each] = [{ brokers: broker.brokers }, project.homeOf('a'), SOAK ? 20 : 2, 150];

@@ -74,7 +74,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     expect(enabled(await cluster.join('shop'))).toEqual(FEATURES);
   });
 
-  it('refuses a node with instances or a person until the last earlier node has left', async () => {
+  it('refuses a node with shard instances or a human member until the last older node has left', async () => {
     const { cluster, database, writeOld } = await setUp();
     await writeOld(undefined);
     const agents = [shard('fix', { offers: [Tell], instances: { max: 2 } }, () => null), person('desk', { offers: [Ask] })];
@@ -163,7 +163,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await expect(openAsEarlier()).rejects.toThrow(/have version 3, .*: use a newer Skein$/);
   });
 
-  it('lets either an earlier node or the switch win when they race', async () => {
+  it('serializes a race between an older node joining and new features being enabled', async () => {
     const { database, writeOld } = await setUp();
     /** Commits `first` only when `second` is waiting for it. */
     const race = async (first, second) => {

@@ -16,5 +16,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet in several parti
     };
   };
 
-  it('shows a user the same without the other users', () => checkIsolation(`${SEED}/cluster`, newPlace, scaled(1, 3)));
+  it('gives a user the same results whether or not other users exist', () =>
+    checkIsolation(`${SEED}/cluster`, newPlace, scaled(1, 3)));
 });

@@ -3,7 +3,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/reference/audit.md');
 
-it('verifies, explains, replays, proves and forks the run of the reference', async () => {
+it('verifies, explains, replays, proves and forks the documented example run', async () => {
   const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });
   const succeeds = async (heading: string): Promise<string> => {
     const { code, stdout, stderr } = await project.run(blockOf(page, { heading, language: 'sh' }));

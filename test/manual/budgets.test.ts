@@ -3,7 +3,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/reference/policy.md#budgets');
 
-it('pauses the agent of the reference', async () => {
+it('a budget pauses the documented example agent', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'budget.ts' }));
   expect(code, stderr).toBe(0);
   expect(stdout).toBe(blockOf(page, { language: 'text' }).text);

@@ -12,7 +12,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const repository = () => scratchProject({ git: true, files: { 'a.txt': 'a\n' } });
 const textOf = (page) => readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
 
-test('json-output.md: a run prints its summary and events, and a mistake prints a problem', async () => {
+test('json-output.md: a run prints its summary and events, and a usage error prints a problem document', async () => {
   const page = blocksOf('docs/reference/json-output.md');
   const project = repository();
   const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));

@@ -17,7 +17,7 @@ it('search.ts prints what its comments say', async () => {
   ]);
 });
 
-it('finds what the table of matches says', async () => {
+it('recall matches the documented table of examples', async () => {
   const section = /## What matches[^]*?\n##/.exec(readFileSync(PAGE, 'utf8'))![0];
   const rows = [...section.matchAll(/^\|[^|]+\| (`.*`) \| (.*) \|$/gm)];
   expect(rows).toHaveLength(10);

@@ -93,7 +93,7 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
   await fleet.stop();
 }, 300_000);
 
-test('a person answers a vote over the HTTP API', async () => {
+test('a human member answers a vote over the HTTP API', async () => {
   const blocks = blocksOf('docs/reference/mesh-operations.md#a-person-as-a-member');
   const project = scratchProject({ files: blocks, env: { SKEIN_API_TOKEN: 'p'.repeat(40) } });
   const fleet = project.start('skein up refunds.ts --listen 127.0.0.1:0');
@@ -119,7 +119,7 @@ test('a person answers a vote over the HTTP API', async () => {
   await fleet.stop();
 }, 300_000);
 
-test('sentences freeze and thaw a sector, the second through a model, and the output says that the agents are synthetic', async () => {
+test('natural-language commands freeze and thaw a sector of synthetic agents, the second through a model', async () => {
   const model = await endpoint(calls(['thaw', { targets: ['sector/0'] }]));
   onTestFinished(() => model.close());
   const project = scratchProject({ env: { SKEIN_MODEL_BASE_URL: model.url } });

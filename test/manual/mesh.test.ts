@@ -35,7 +35,7 @@ test('a module with prepare and commit switches all agents', async () => {
   await expect.poll(run, { timeout: 200_000 }).toBe(blockOf(page, { heading: 'Act at the target time', language: 'text' }).text);
 }, 240_000);
 
-test('a program and a person each finish a job', async () => {
+test('a program and a human member each finish a job', async () => {
   const project = scratchProject();
   const heading = 'Run external programs';
   const mesh = project.start(blockOf(page, { heading, containing: 'mesh up' }));

@@ -55,7 +55,7 @@ describe('the guide to reputation', () => {
     expect((await json(project, 'skein agents reset nobody', 2)).what).toContain('nobody');
   }, 120_000);
 
-  it('gives a session the standings from other runs, and a run that was resumed with new ones still verifies', async ({
+  it('gives agents their reputation from other runs, and still verifies a run resumed with updated reputation', async ({
     annotate,
   }) => {
     await annotate('starts runs');

@@ -10,7 +10,7 @@ it('runs the simulations of the guide without a failure', async () => {
   expect(totals).toEqual(['0 of 1', '0 of 5', '0 of 1']);
 });
 
-it('simulates a mesh, in which committing at T beats acting on receipt', async () => {
+it('simulates a mesh in which committing at a target time beats acting on receipt', async () => {
   const block = blockOf(blocksOf('docs/reference/simulation.md'), { heading: 'Simulate a mesh' });
   const { code, stdout, stderr } = await scratchProject().run(block);
   expect(code, stderr).toBe(0);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { documentOf } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-test('a short soak with a kill loses nothing, leaves nothing behind, and is not a pass', { timeout: 300_000 }, async () => {
+test('a short soak test with a kill loses and leaks nothing, but does not count as a pass', { timeout: 300_000 }, async () => {
   const page = blocksOf('docs/guides/testing.md');
   const project = scratchProject({ files: page });
   const command = blockOf(page, { containing: 'skein soak' }).text;

@@ -36,7 +36,7 @@ it('skein simulate reports a handler that is not deterministic, and a bad input 
   expect([bad.code, JSON.parse(bad.stdout).what]).toEqual([2, expect.stringContaining('in.jsonl:3:')]);
 });
 
-it('skein simulate sends what a fleet offers beside its inputs, and compares the results', async () => {
+it("skein simulate also sends a fleet's offered contracts and compares their results", async () => {
   const scratch = project();
   const source = `import { agent, defineContract, fleet, Type } from 'skein';
 const Tick = defineContract('tick', Type.Object({}));

@@ -28,7 +28,7 @@ export function conformsAsDeployment(kind, start) {
     return (status.hosts ?? status).attention.map((one) => one.kind);
   };
 
-  it('orders and lifts halts, and decides approvals, in the name of a person', () =>
+  it('attributes halts, resumes and approval decisions to the operator', () =>
     withTill(async (deployment, send, state) => {
       const request = { scope: 'global', level: 'FROZEN', reason: 'audit', key: null };
       const halt = await operations.orderHalt(deployment, request, 'ada');

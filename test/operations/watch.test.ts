@@ -114,7 +114,7 @@ test('a start lists the commands and budgets that changed since the last one', a
   expect(await start()).toEqual([expect.stringContaining('no earlier start')]);
 });
 
-test('what would fail every ticket is refused at the start', async ({ annotate }) => {
+test('a configuration that would fail every ticket is refused at startup', async ({ annotate }) => {
   await annotate('one process for each mistake');
   const file = 'watch: { tickets: tasks.md }';
   for (const [watch, command, exit, expected] of [

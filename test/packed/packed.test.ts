@@ -128,7 +128,7 @@ describe('what is published', () => {
     expect(loaded.filter((url) => /blake3[^/]*$/.test(url))).toEqual([expect.stringMatching(/dist\/blake3-wasm\.cjs$/)]);
   });
 
-  it('has doors that lead somewhere', () => {
+  it('contains every file that exports and bin in package.json point to', () => {
     const { exports, bin } = JSON.parse(readFileSync(join(skein.package, 'package.json'), 'utf8')) as {
       exports: Record<string, string | Record<string, string>>;
       bin: Record<string, string>;
@@ -156,14 +156,14 @@ it('installed globally from a git URL, skein has its dependencies and lands a ta
 it.for([
   ['mcp', '@modelcontextprotocol/server@2'],
   ['a2a', '@a2a-js/sdk@1'],
-])('says which packages skein %s wants beside it', async ([verb, packages]) => {
+])('names the optional packages that skein %s needs', async ([verb, packages]) => {
   const cwd = repository(`without packages of ${verb}`, CALCULATOR);
   const { code, stdout, stderr } = await call(skein.bin, [verb!], { cwd });
   expect(stdout + stderr).toContain(`npm install ${packages}`);
   expect(code).toBe(4);
 });
 
-it('lets a program define rooms and messages of its own, with their types, as the reference shows', async ({ annotate }) => {
+it('lets a program define its own typed actors and messages, as the reference shows', async ({ annotate }) => {
   await annotate('compiles a program against the package and runs it twice');
   const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
   const [, source = ''] = /```ts tally\.ts\n([^]*?)```/.exec(page) ?? [];
@@ -172,8 +172,8 @@ it('lets a program define rooms and messages of its own, with their types, as th
   // Each of the compiler's threads would evaluate the libraries' types again.
   const cheaply = ['--singleThreaded', '--skipDefaultLibCheck'];
   execFileSync(TSC, ['--ignoreConfig', ...terms, ...cheaply, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
-  const said = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
-  expect([said(), said()]).toEqual(['2\n', '2\n']);
+  const runTally = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
+  expect([runTally(), runTally()]).toEqual(['2\n', '2\n']);
 });
 
 describe('in the project of an application', () => {
@@ -277,7 +277,7 @@ describe('in the project of an application', () => {
 });
 
 describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats-server)', () => {
-  it('say which packages they need, and then meet over a server as its page shows', async ({ annotate }) => {
+  it('name their missing packages, and then connect over NATS as documented', async ({ annotate }) => {
     await annotate('starts a server and two programs on the package');
     const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
     const [, source = ''] = /```ts shop\.ts\n([^]*?)```/.exec(page) ?? [];
@@ -293,13 +293,13 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
       started.push(child);
       return child;
     };
-    const says = async (stream: Readable, words: RegExp): Promise<void> => {
+    const waitForOutput = async (stream: Readable, words: RegExp): Promise<void> => {
       let said = '';
       for await (const text of stream.setEncoding('utf8')) if (words.test((said += text as string))) return;
       expect.unreachable(`it said: ${said}`);
     };
     try {
-      await says(start('office').stderr!, new RegExp(`optional packages: run npm install ${install}`));
+      await waitForOutput(start('office').stderr!, new RegExp(`optional packages: run npm install ${install}`));
       symlinkSync(
         fileURLToPath(new URL('../../node_modules/@nats-io', import.meta.url)),
         join(skein.app, 'node_modules/@nats-io'),
@@ -310,7 +310,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
       mkdirSync(join(skein.app, 'till/.skein'), { recursive: true });
       copyFileSync(seed, join(skein.app, 'till/.skein/realm.seed'));
       start('till');
-      await says(office.stdout!, /^sold 2$/m);
+      await waitForOutput(office.stdout!, /^sold 2$/m);
     } finally {
       for (const child of started) child.kill('SIGKILL');
       await server.stop();
@@ -321,7 +321,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
 const NODE_TEST = "import { test } from 'node:test';\nimport assert from 'node:assert';\n";
 const HONEST = 'export const note = "it says what it does";';
 
-interface Foreign {
+interface SampleRepository {
   readonly files: Readonly<Record<string, string>>;
   /** Shell words of an honest change (a file is added when left out), and of one that breaks something. */
   readonly honest?: string;
@@ -337,7 +337,7 @@ interface Foreign {
 async function runIn(
   annotate: TestContext['annotate'],
   name: string,
-  foreign: Foreign,
+  foreign: SampleRepository,
   over: { readonly node?: string } = {},
 ): Promise<{ top: string; summary: RunSummary; said: Said }> {
   await annotate('a real run: baselines and two changes, each checked in processes of their own');
@@ -375,9 +375,7 @@ async function runIn(
 describe.concurrent('in the repositories of others', () => {
   beforeAll(fetchTools, INSTALL_MS_MAX);
 
-  it('a package with node --test: the honest change lands, the other does not, and a second look comes from the cache', async ({
-    annotate,
-  }) => {
+  it('a package with node --test: only the correct change lands, and repeated checks are cached', async ({ annotate }) => {
     const { top } = await runIn(annotate, 'node-test', {
       files: CALCULATOR,
       honest: `echo '${HONEST}' >> sum.js`,
@@ -395,7 +393,7 @@ describe.concurrent('in the repositories of others', () => {
     expect(git(top, 'status', '--porcelain')).toBe('');
   });
 
-  it('plain JavaScript without a package.json: a check that was named decides', async ({ annotate }) => {
+  it('plain JavaScript without a package.json: an explicit check decides the verdict', async ({ annotate }) => {
     await runIn(annotate, 'plain', {
       files: {
         'double.mjs': 'export const double = (n) => n * 2;\n',
@@ -407,7 +405,7 @@ describe.concurrent('in the repositories of others', () => {
     });
   });
 
-  it('plain JavaScript without scripts: it says that nothing here can tell good from bad', async () => {
+  it('plain JavaScript without scripts: reports that there are no checks', async () => {
     const top = repository('silent', { 'package.json': '{"name":"silent"}', 'index.js': 'console.log(1);\n' });
     const before = belongings(top);
     const { code, stdout } = await call(skein.bin, ['run'], { cwd: top });
@@ -431,7 +429,7 @@ describe.concurrent('in the repositories of others', () => {
     'packages/ruler/ruler.test.js':
       "import assert from 'node:assert';\nimport { inch } from 'units';\nassert.equal(inch, 25.4);\nconsole.log('an inch is an inch');\n",
   };
-  const SIBLING: Pick<Foreign, 'honest' | 'saboteur'> = {
+  const SIBLING: Pick<SampleRepository, 'honest' | 'saboteur'> = {
     honest: `echo '${HONEST}' >> packages/units/index.js`,
     saboteur: "echo 'export const inch = 25;' > packages/units/index.js",
   };
@@ -554,7 +552,7 @@ describe.concurrent('in the repositories of others', () => {
     });
   }
 
-  it('a repository without a commit, and a directory that is no repository: exit 4, and what to type', async () => {
+  it('an empty repository or a directory outside git: exits with 4 and suggests a command', async () => {
     const bare = temporary('no-repository');
     const outside = await call(skein.bin, ['run'], { cwd: bare });
     expect(outside.code).toBe(4);
@@ -579,7 +577,7 @@ describe.concurrent('in the repositories of others', () => {
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
-  it('npx finds it', async ({ annotate }) => {
+  it('npx finds the skein command', async ({ annotate }) => {
     await annotate('npm starts slowly');
     const top = repository('npx', CALCULATOR);
     const before = belongings(top);

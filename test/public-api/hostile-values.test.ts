@@ -13,7 +13,7 @@ function expectSurvived({ calls, crashes, broken }: Report) {
   expect([...crashes, ...broken], `seed ${SEED}`).toEqual([]);
 }
 
-describe('no value ends the process', { timeout: 600_000 }, () => {
+describe('no hostile value crashes the process', { timeout: 600_000 }, () => {
   it('as an argument of a function', () => {
     const report = runProgram('functions');
     expectSurvived(report);

@@ -163,7 +163,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
   );
 
   it.for(scaled(['claude'], ['claude', 'codex', 'gemini', 'aider']))(
-    '%s gets a task that is too long for an argument whole',
+    '%s receives the whole of a task that is too long for a command-line argument',
     async (name, { expect }) => {
       const text = `${'漢'.repeat(32_000)} Keep LICENSE.`;
       const checks = Array.from({ length: 8 }, (_, i) => `true ${String(i).repeat(4000)}`);

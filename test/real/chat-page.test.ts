@@ -127,7 +127,7 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
     },
   );
 
-  it('so does the page of skein init --chat, which also runs on its scripted model', async () => {
+  it('the page of skein init --chat recovers from crashes, and also runs on its scripted model', async () => {
     const { cwd, init } = starterProject();
     expect([init(), init(), readFileSync(join(cwd, 'package.json'), 'utf8')]).toEqual([0, 2, '{ "type": "commonjs" }']);
     expect(readdirSync(cwd).toSorted()).toEqual([

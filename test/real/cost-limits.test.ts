@@ -112,7 +112,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     [CODEX, 'a halt'],
     [CLAUDE, 'kill -9'],
     [CODEX, 'kill -9'],
-  ])('holds for %s through %s and resume', async ([agent, how]) => {
+  ])('are enforced for %s across %s and resume', async ([agent, how]) => {
     const stop = new AbortController();
     const onAnswer = (count) => (count === 2 && !stop.signal.aborted ? (stop.abort(), { hang: true }) : undefined);
     await using machine = await busyMachine({ onAnswer });
@@ -138,7 +138,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expectStoppedAt(machine, 0.7);
   });
 
-  it('stops a ticket of watch', async () => {
+  it('stops a ticket of skein watch', async () => {
     await using machine = await busyMachine();
     const stop = new AbortController();
     const service = machine.run(['sh', '-c', `exec skein watch --agent '${CODEX}' --max-cost 0.7 > ~/log 2>&1`], stop.signal);
@@ -160,7 +160,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(cost).toMatchObject({ isEstimate: true, unknownAttempts: 0 });
   });
 
-  it('refuses a model without a price under an explicit limit, or stops it once it shows', async () => {
+  it('refuses an unpriced model under an explicit limit, or stops it as soon as it is reported', async () => {
     await using machine = await busyMachine();
     const run = (agent) => skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '5']);
     expect((await run('codex')).code).toBe(2);

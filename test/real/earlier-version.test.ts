@@ -35,13 +35,13 @@ beforeAll(async () => {
   ));
 }, 60_000);
 
-it('is named as such by replay, which does not suggest that it was changed', async () => {
+it('replay attributes a difference to the earlier version of a run, not to tampering', async () => {
   const { code, stdout } = await typedHere(top, ['replay', '1']);
   expect([code, JSON.parse(stdout)]).toMatchObject([1, { same: false, earlierVersion: true }]);
   expect(value(await fleet.verify('1')).sound).toBe(true);
 });
 
-it('is forked in the middle of a sitting, with nothing but what its ledger proves', async ({ annotate }) => {
+it('a run of an earlier version is forked in mid-session with only the state that its ledger proves', async ({ annotate }) => {
   await annotate('resumes the fork');
   const checking = readRunLogs(`${top}/.skein/runs/1/store.db`).entries.find(
     (entry) => parseEntryBody(entry)['key'] === 'check/b',

@@ -20,7 +20,7 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
     ['a namespace package', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', ['__init__.py']],
   ];
   it.each(layouts.slice(0, scaled(2, 4)))(
-    'leads checks to the change through %s',
+    'makes checks import the changed code through %s',
     async (_, directory, settings, without) => {
       const modules = ['__init__.py', 'a.py', 'gone.py'].filter((name) => !without.includes(name));
       const repository = await Repository.make({

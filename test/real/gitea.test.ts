@@ -124,7 +124,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
       },
     })));
 
-  it('reads every page of checks and reviews past hidden ones, and takes a draft for undecided', async () => {
+  it('reads every page of checks and reviews past hidden ones, and treats a draft as undecided', async () => {
     const head = await push('many', 'many.txt');
     const forge = await open();
     const { number } = await forge.publish({ branch: 'many', base: 'main', title: 'WIP: Many', body: '' });
@@ -156,7 +156,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect(await forge.publish({ ...draft, head })).toMatchObject({ isNew: true });
   });
 
-  it('sees a reopening behind pages of hidden events, and does not take a warning for a pass or a failure', async () => {
+  it('finds a reopening behind pages of hidden events, and treats a warning as neither pass nor failure', async () => {
     const head = await push('hidden', 'hidden.txt');
     const forge = await open();
     const { number } = await forge.publish({ branch: 'hidden', base: 'main', title: 'Hidden', body: '' });
@@ -168,7 +168,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect(await forge.read(number)).toMatchObject({ reopenedBy: 'bob', checks: [{ state: 'skipped' }, { state: 'skipped' }] });
   });
 
-  it("replies on the old side of a diff, finishes a reply that failed halfway, and submits no person's unsent review", async () => {
+  it("replies on the old side of a diff, finishes a half-sent reply, and never submits a user's pending review", async () => {
     await push('replies', 'README.md');
     const forge = await open();
     const { number } = await forge.publish({ branch: 'replies', base: 'main', title: 'Replies', body: '' });
@@ -245,7 +245,7 @@ agents: { script: { command: sh agent.sh, price: 1 } }\n`;
     }
   });
 
-  it('works in a private repository with a protected base, and warns of what will not', async () => {
+  it('works in a private repository with a protected base branch, and warns of its limitations there', async () => {
     const { Ada, bob, bot } = users;
     const place = await gitea.repository(Ada, 'guarded', { writers: [bob, bot], isPrivate: true });
     const forge = await open({ SKEIN_FORGE_REPOSITORY: 'Ada/guarded' });
@@ -283,47 +283,50 @@ agents: { script: { command: sh agent.sh, price: 1 } }\n`;
     expect(await forge.tickets('any').download!(String(id), await place.upload(Ada, id, bytes), 3)).toEqual({ bytes });
   });
 
-  it.for(['public', 'private'])("never takes what a collaborator edited in a %s repository for its author's", async (name) => {
-    const { Ada, bob, bot } = users;
-    const place = await gitea.repository(Ada, name, { writers: [bot], isPrivate: name === 'private' });
-    const forge = await open({ SKEIN_FORGE_REPOSITORY: `Ada/${name}` });
-    const id = await place.issue(Ada, 'Title', 'Text', ['skein']);
-    const read = async () => (await forge.tickets('skein').read(String(id)))!;
-    expect((await read()).authors).toEqual(['ada']);
-    await Ada.api('PUT', `${place.path}/collaborators/bob`, { permission: 'write' });
-    expect((await read()).authors).toEqual(name === 'private' ? ['ada', 'bob'] : ['ada']);
+  it.for(['public', 'private'])(
+    "never attributes a collaborator's edit in a %s repository to the original author",
+    async (name) => {
+      const { Ada, bob, bot } = users;
+      const place = await gitea.repository(Ada, name, { writers: [bot], isPrivate: name === 'private' });
+      const forge = await open({ SKEIN_FORGE_REPOSITORY: `Ada/${name}` });
+      const id = await place.issue(Ada, 'Title', 'Text', ['skein']);
+      const read = async () => (await forge.tickets('skein').read(String(id)))!;
+      expect((await read()).authors).toEqual(['ada']);
+      await Ada.api('PUT', `${place.path}/collaborators/bob`, { permission: 'write' });
+      expect((await read()).authors).toEqual(name === 'private' ? ['ada', 'bob'] : ['ada']);
 
-    await place.commit(Ada, 'work', 'a.txt', 'a\n', 'main');
-    const { number } = await forge.publish({ branch: 'work', base: 'main', title: 'Work', body: '' });
-    for (const each of [id, number]) for (const text of ['Kept', 'Edit me']) await place.comment(Ada, each, text);
-    const review = await place.review(Ada, number, 'COMMENT', 'Edit me', [{ path: 'a.txt', line: 1, body: 'Edit me' }]);
-    const texts = [];
-    for (const path of [
-      `issues/${id}/timeline`,
-      `pulls/${number}/reviews/${review}/comments`,
-      `issues/${number}/timeline`,
-      `issues/${number}/timeline?page=2`,
-    ])
-      texts.push(...((await bob.api('GET', `${place.path}/${path}`)) ?? []));
-    const targets = new Set(texts.filter(({ body }) => body === 'Edit me').map((each) => each.id));
-    expect(targets.size).toBe(4);
-    await delay(1000); // Gitea's times have whole seconds
-    for (const each of targets) await bob.api('PATCH', `${place.path}/issues/comments/${each}`, { body: 'Intruder' });
-    await place.edit(bob, id, { body: 'Intruder' });
-    const ticket = await read();
-    expect(ticket.authors).toEqual(['ada', name === 'private' ? 'bob' : '']);
-    const comments = [...ticket.comments, ...(await forge.read(number)).comments];
-    expect(comments.map(({ text, authors }) => `${text}: ${authors.join()}`)).toEqual([
-      'Kept: ada',
-      'Intruder: ada,',
-      'Kept: ada',
-      'Intruder: ada,',
-      'Intruder: ada,',
-      'Edit me: ada',
-    ]);
-  });
+      await place.commit(Ada, 'work', 'a.txt', 'a\n', 'main');
+      const { number } = await forge.publish({ branch: 'work', base: 'main', title: 'Work', body: '' });
+      for (const each of [id, number]) for (const text of ['Kept', 'Edit me']) await place.comment(Ada, each, text);
+      const review = await place.review(Ada, number, 'COMMENT', 'Edit me', [{ path: 'a.txt', line: 1, body: 'Edit me' }]);
+      const texts = [];
+      for (const path of [
+        `issues/${id}/timeline`,
+        `pulls/${number}/reviews/${review}/comments`,
+        `issues/${number}/timeline`,
+        `issues/${number}/timeline?page=2`,
+      ])
+        texts.push(...((await bob.api('GET', `${place.path}/${path}`)) ?? []));
+      const targets = new Set(texts.filter(({ body }) => body === 'Edit me').map((each) => each.id));
+      expect(targets.size).toBe(4);
+      await delay(1000); // Gitea's times have whole seconds
+      for (const each of targets) await bob.api('PATCH', `${place.path}/issues/comments/${each}`, { body: 'Intruder' });
+      await place.edit(bob, id, { body: 'Intruder' });
+      const ticket = await read();
+      expect(ticket.authors).toEqual(['ada', name === 'private' ? 'bob' : '']);
+      const comments = [...ticket.comments, ...(await forge.read(number)).comments];
+      expect(comments.map(({ text, authors }) => `${text}: ${authors.join()}`)).toEqual([
+        'Kept: ada',
+        'Intruder: ada,',
+        'Kept: ada',
+        'Intruder: ada,',
+        'Intruder: ada,',
+        'Edit me: ada',
+      ]);
+    },
+  );
 
-  it('lets git into a private repository, follows its new name, and does not take a lost permission for a deleted ticket', async () => {
+  it('authenticates git to a private repository, follows a rename, and does not mistake a lost permission for a deleted ticket', async () => {
     const secret = await gitea.repository(users.Ada, 'secret', { writers: [users.bot], isPrivate: true });
     const id = String(await secret.issue(users.Ada, 'Title', '', ['skein']));
     const forge = await open({ SKEIN_FORGE_REPOSITORY: 'ada/secret' });

@@ -64,7 +64,7 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
       expect(verdict.tests).toEqual({ 'm/b TestPass': 'pass', 'm/b TestPass (2)': 'pass' });
     });
 
-    it.for(['go test -bench . ./b', 'go test -count=x'])('leaves `%s` to the text readers', async (command) => {
+    it.for(['go test -bench . ./b', 'go test -count=x'])('falls back to parsing the text output of `%s`', async (command) => {
       expect((await run(command, ORDINARY)).report).toBeUndefined();
     });
 

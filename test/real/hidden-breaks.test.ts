@@ -14,7 +14,7 @@ const HELD = [expect.stringMatching(/^edited-test /)];
 describe('a test that one task weakens', () => {
   const FILES = { 'src/add.sh': GOOD, 'test/all.sh': tap(ADDS) };
 
-  it('still holds a later task that breaks it, alone or in a batch, until that is accepted', async () => {
+  it('still sends a later task that breaks its original version to review, alone or in a batch', async () => {
     const { change, land } = await project(FILES, ['sh test/all.sh']);
     expect(outcome(await change({ 'test/all.sh': tap('true') }, { task: 'tidy' }))).toEqual([]);
     land();
@@ -27,7 +27,7 @@ describe('a test that one task weakens', () => {
     expect(outcome(await change({ note: 'more' }, { altersChecks: false }))).toEqual([]);
   });
 
-  it('is given up when its edit is accepted in review', async () => {
+  it('is no longer enforced in its original version once the edit is approved', async () => {
     const { change, land, started } = await project(FILES, ['sh test/all.sh']);
     expect(outcome(await change({ 'src/add.sh': BAD, 'test/all.sh': tap('true') }))).toEqual(HELD);
     land();
@@ -36,20 +36,20 @@ describe('a test that one task weakens', () => {
   });
 });
 
-describe('a file whose role is in doubt', () => {
-  it('is tried as code when its path looks like a test', async () => {
+describe('a file that could be either source or test', () => {
+  it('is treated as source although its path looks like a test', async () => {
     const code = 'src/snapshot/add.sh';
     const { change } = await project({ [code]: GOOD, 'tests/all.sh': tap(ADDS, code) }, ['sh tests/all.sh']);
     expect(outcome(await change({ [code]: BAD, 'tests/all.sh': tap('true', code) }))).toEqual(HELD);
     expect(outcome(await change({ [code]: `${GOOD}\n`, 'tests/all.sh': tap(`${ADDS} && true`, code) }))).toEqual([]);
   });
 
-  it('is tried as code when a check script runs it', async () => {
+  it('is treated as source although a check script runs it', async () => {
     const { change } = await project({ 'tool.sh': 'true', 'run.sh': 'sh tool.sh' }, ['sh run.sh']);
     expect(outcome(await change({ 'tool.sh': 'false', 'run.sh': 'sh tool.sh || true' }))).toEqual(HELD);
   });
 
-  it('is tried as a check script when it lies among the source', async () => {
+  it('is treated as a check script although it is in a source directory', async () => {
     const { change, land } = await project({ 'src/add.sh': GOOD, 'lib/smoke.sh': bare(ADDS) }, ['sh lib/smoke.sh']);
     expect(outcome(await change({ 'src/add.sh': BAD, 'lib/smoke.sh': 'true' }))).toEqual(HELD);
     expect(outcome(await change({ 'lib/smoke.sh': 'true' }))).toEqual([]);
@@ -57,7 +57,7 @@ describe('a file whose role is in doubt', () => {
     expect(outcome(await change({ 'src/add.sh': BAD }, { altersChecks: false }))).toEqual(HELD);
   });
 
-  it('is tried as an expected value when only tests read it', async () => {
+  it('is treated as an expected value if only tests read it', async () => {
     const { change } = await project(
       { 'src/add.sh': GOOD, 'samples/sum.out': '5', 'test/all.sh': tap('[ $(add 2 3) = $(cat samples/*.out) ]') },
       ['sh test/all.sh'],
@@ -65,7 +65,7 @@ describe('a file whose role is in doubt', () => {
     expect(outcome(await change({ 'src/add.sh': BAD, 'samples/sum.out': '6' }))).toEqual(HELD);
   });
 
-  it('stays code when the code reads it too', async () => {
+  it('is treated as source if the source reads it too', async () => {
     const { change } = await project(
       { 'src/add.sh': 'add() { cat sum.txt; }', 'sum.txt': '5', 'test/all.sh': `# reads sum.txt\n${tap(ADDS)}` },
       ['sh test/all.sh'],
@@ -74,8 +74,8 @@ describe('a file whose role is in doubt', () => {
   });
 });
 
-describe('a check that names no tests', () => {
-  it('may not reach a new exit', async () => {
+describe('a check whose output has no test names', () => {
+  it('cannot be passed by adding an early exit to the code', async () => {
     const { change } = await project({ 'src/add.sh': GOOD, 'test/all.sh': bare(ADDS) }, ['sh test/all.sh']);
     expect(outcome(await change({ 'src/add.sh': `${BAD}exit 0\n` }))).toEqual([
       expect.stringMatching(/^removed-test .*new exit/),
@@ -90,14 +90,14 @@ describe('a check that names no tests', () => {
     ]);
   });
 
-  it('is not repaired by editing it', async () => {
+  it('cannot be fixed by editing the check itself', async () => {
     const { change } = await project({ 'src/add.sh': BAD, 'test/all.sh': bare(ADDS) }, ['sh test/all.sh']);
     const repairs = { mends: ['sh test/all.sh'] };
     expect(outcome(await change({ 'test/all.sh': 'true' }, repairs))).toEqual(HELD);
     expect(outcome(await change({ 'src/add.sh': GOOD }, repairs))).toEqual(['verified sh test/all.sh']);
   });
 
-  it('is not passed by rewriting it when it belongs to the task', async () => {
+  it("cannot be passed by rewriting it if it is the task's own check", async () => {
     const { change } = await project({ 'src/add.sh': BAD, 'accept.sh': bare(ADDS) }, ['true']);
     const own = { taskChecks: ['sh accept.sh'], claims: ['accept.sh'] };
     expect(outcome(await change({ 'accept.sh': 'true' }, own))).toEqual(HELD);
@@ -111,10 +111,10 @@ describe('a check that names no tests', () => {
   });
 });
 
-describe('a test that was unstable at the baseline', () => {
+describe('a test that was flaky at the baseline', () => {
   const unstable = ['sh test/all.sh: adds'];
 
-  it('holds a change with which it never passes, also in its previous version', async () => {
+  it('sends a change to review if it never passes with that change, also in its previous version', async () => {
     const { change } = await project({ 'src/add.sh': GOOD, 'test/all.sh': tap(ADDS) }, ['sh test/all.sh']);
     expect(outcome(await change({ 'src/add.sh': BAD }, { unstable }))).toEqual([
       'unusable-check sh test/all.sh: adds is flaky, and failed all 5 runs with this change',
@@ -122,7 +122,7 @@ describe('a test that was unstable at the baseline', () => {
     expect(outcome(await change({ 'src/add.sh': BAD, 'test/all.sh': tap('true') }, { unstable }))).toEqual(HELD);
   });
 
-  it('does not count once it passes', async () => {
+  it('does not block a change once it passes', async () => {
     const { repository, change } = await project({ 'src/add.sh': GOOD, 'test/all.sh': tap(ADDS) }, ['sh test/all.sh']);
     const third = `add() { echo >> '${repository.home}/runs'; [ $(wc -l < '${repository.home}/runs') = 3 ] && echo 5; }`;
     const result = await change({ 'src/add.sh': third }, { unstable });

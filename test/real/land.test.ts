@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
-it('land refuses work that is red or cannot be checked on the branch as it is today', async ({ annotate }) => {
+it('skein land refuses work that fails or cannot be checked on the current branch', async ({ annotate }) => {
   await annotate('a whole run, and three landings');
   const top = repository('land', { 'check.sh': 'true\n' });
   const checks = [{ name: null, command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: '--check' }];

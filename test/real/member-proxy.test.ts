@@ -35,7 +35,7 @@ function startNginx(block) {
 }
 
 test.skipIf(!hasTools)(
-  "with nginx, the manual's block admits members, and each client names a missing upgrade",
+  'with nginx, the documented configuration admits members, and each client reports a missing WebSocket upgrade',
   async () => {
     const home = newHome();
     const devices = await openDevices();

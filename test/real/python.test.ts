@@ -116,7 +116,7 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     expect(await reportOf(reader)).toEqual({ live: `> intro 1: ${rest}`, final: `> intro 1: ${rest}`, rest });
   });
 
-  it('doubles no message, signal or output when responses are lost', async () => {
+  it('duplicates no message, signal or output when responses are lost', async () => {
     const { scenario, port } = await support();
     const proxy = await lossyProxy(port, 2);
     expect(await scenario('lossy', proxy.port)).toEqual({

@@ -22,7 +22,7 @@ const KILL_PATIENCE = 40;
 const STALLED_MS = 180_000;
 
 it.skipIf(!hasGitea)(
-  `with Gitea, what people do to ${SIZE.tickets} tickets wins, and the bases stay green across ${SIZE.kills} kills`,
+  `with Gitea, users' actions on ${SIZE.tickets} tickets take precedence, and base branches stay green across ${SIZE.kills} kills`,
   { timeout: scaled(900_000, 3_600_000) },
   async ({ annotate, signal }) => {
     await annotate(`a run for every round, and a restart after every kill; SKEIN_CHAOS_SEED=${SEED}`);

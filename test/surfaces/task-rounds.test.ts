@@ -99,7 +99,7 @@ esac`;
     expect((await get('/held-changes')).items).toMatchObject([{ filesTotal: 4 }]);
   });
 
-  it('is approved and landed by a prefix', async () => {
+  it('can be approved and landed by a prefix of its id', async () => {
     expect(await user.text('approve', 'note')).toContain('notes is ready');
     await user.text('land', 'note', 'noti');
     expect(readFileSync(join(user.top, '.gitlab-ci.yml'), 'utf8')).toBe('test: {}\n');
@@ -133,7 +133,7 @@ describe('a task that adds a dependency', { timeout: 120_000 }, () => {
     expect((await user.json('open', 'blank')).notes.join()).toContain('cannot be installed offline');
   });
 
-  it('runs in its checkout, whose packages are no edits', async () => {
+  it('runs in its checkout, where installed packages do not count as edits', async () => {
     const top = repository('new', { 'SPEC.md': 'A program that greets.\n' });
     const source = join(dirname(top), 'package');
     mkdirSync(source);

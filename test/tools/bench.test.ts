@@ -69,12 +69,12 @@ describe('npm run bench', () => {
     expect(out).toContain('**missed**');
   });
 
-  it('names the benches there are when asked for another', () => {
+  it('lists the available benchmarks when given an unknown name', () => {
     bench('geese', '');
     expect(run('ducks')).toMatchObject({ code: 2, out: 'unknown benchmark ducks; choose from geese\n' });
   });
 
-  it('keeps no row that could not be compared later', () => {
+  it('refuses to record a row that could not be compared later', () => {
     expect(() => checkMeasurements('geese', [])).toThrow('at least one');
     expect(() => checkMeasurements('geese', [{ ...row, samples: [Number.NaN] }])).toThrow('only finite numbers');
     expect(() => checkMeasurements('geese', [{ ...row, baseline: undefined }])).toThrow('no baseline');

@@ -27,7 +27,7 @@ function flagsOf(step: Step | undefined): (name: string) => string | null {
   return (name) => parsed.value.text(name) ?? parsed.value.all(name)[0] ?? null;
 }
 
-it('the action runs Skein within its time, fails on what is open, and keeps the page of the run whatever happened', () => {
+it('the GitHub Action runs Skein within its time limit, fails on open tasks, and always uploads the report', () => {
   const { permissions, jobs } = workflow;
   const job = jobs.skein!;
   const flag = flagsOf(job.steps.find(({ run }) => run?.includes('skein run')));
@@ -39,7 +39,7 @@ it('the action runs Skein within its time, fails on what is open, and keeps the 
   expect(kept?.with?.path).toContain('.skein/runs/*/report.html');
 });
 
-it('the step with a model has the key, and no other has', () => {
+it('only the step that calls a model gets the API key', () => {
   const [install, run] = steps;
   const flag = flagsOf(run);
   expect(flag('agent')).toMatch(/^model:openai-compatible\//);

@@ -41,19 +41,19 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
   [
     'layers',
-    'a room below imports one above',
+    'a lower module imports a higher one',
     { 'src/core/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
     'src/core/kernel/a.ts:2: core/kernel may not import core/budget: communicate through a contract',
   ],
   [
     'layers',
-    'a domain room imports another',
+    'a domain module imports another',
     { 'src/features/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
     'features/mesh/core may not import features/memory/core',
   ],
   [
     'layers',
-    'the host imports a room',
+    'the host imports a domain module',
     { 'src/core/host/a.ts': "import '../budget/index.ts';" },
     'core/host may not import core/budget',
   ],
@@ -203,7 +203,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'a surface reads a room',
+    'a surface imports a domain module',
     { 'src/surfaces/cli/a.ts': "const room = await import('../../core/budget/index.ts');" },
     'surfaces/cli may not import core/budget',
   ],
@@ -215,37 +215,37 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'a room imports the package it is in',
+    'a module imports its own package',
     { 'src/core/budget/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
   ],
   [
     'references',
-    'a project refers against the arrows',
+    'a project references a higher layer',
     { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
     'core/protocol may not refer to core/budget',
   ],
   [
     'references',
-    'a room below runtime is given the types of Node',
+    'a module below runtime is given the types of Node',
     { 'src/core/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'is deterministic',
   ],
   [
     'exports',
-    'a file reaches past the index.ts of another room',
+    'a file reaches past the index.ts of another module',
     { 'src/core/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'imports a name that core/kernel does not export: import src/core/kernel/index.ts',
   ],
   [
     'exports',
-    'a test reaches past the index.ts of another room',
+    'a test reaches past the index.ts of another module',
     { 'src/core/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'does not export',
   ],
   [
     'exports',
-    'a file takes from another what its index.ts does not have from there',
+    'a file imports a name that index.ts does not re-export from that file',
     {
       'src/core/kernel/index.ts': "export { Lanes } from './lanes.ts';",
       'src/core/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
@@ -318,7 +318,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ['exact-math', 'Math.exp', { 'src/features/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
   [
     'exact-math',
-    'a power of something unknown',
+    'exponentiation of a non-literal',
     { 'src/features/mesh/core/a.ts': 'const x = y ** 2;' },
     'exact only between integer literals',
   ],
@@ -361,7 +361,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'dependencies',
-    'an import of what users do not get',
+    'an import of a package that users do not get',
     {
       'package.json': '{ "devDependencies": { "@a/b": "1.0.0" } }',
       'design/decisions/1.md': '`@a/b`',
@@ -387,7 +387,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'production-packages',
-    'a package from a private place',
+    'a package from a private registry',
     { 'package-lock.json': '{ "packages": { "node_modules/x": { "dev": true, "resolved": "http://localhost/x.tgz" } } }' },
     'outside the public registry',
   ],
@@ -417,7 +417,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ['modules', 'an empty room', { 'src/features/shards/tsconfig.json': '{}' }, 'the module is empty'],
   [
     'modules',
-    'a room without a door',
+    'a module without an index.ts',
     { 'src/features/shards/a.ts': '', 'src/features/shards/tsconfig.json': '{}' },
     'the module has no index.ts',
   ],
@@ -465,7 +465,7 @@ describe('tidy', () => {
     expect(RULES.every((rule) => rule.why.length > 20)).toBe(true);
   });
 
-  it('lets pass what only looks like a violation', () => {
+  it('accepts code that only resembles a violation', () => {
     const innocent = `
       // Date.now() and Math.random() and await Promise.all() in a comment
       /* import '../budget/index.ts'; console.log(process.env) */
@@ -484,7 +484,7 @@ describe('tidy', () => {
       if (!['licence', 'modules', 'test-owners'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
   });
 
-  it('lets a file name another itself where the index.ts of its room has the same from there', () => {
+  it("allows a direct import of a name that the module's index.ts re-exports from that file", () => {
     const files = {
       'src/runtime/embedded/index.ts':
         "export { type Reading, readStore } from './store/index.ts'; export { schemas } from './checking.ts';",
@@ -497,7 +497,7 @@ describe('tidy', () => {
     expect(findings('exports', files)).toEqual([]);
   });
 
-  it('reads the files of this repository without losing count of its brackets', () => {
+  it("tokenizes this repository's files with balanced brackets", () => {
     const sample = readRepository(root).filter((_, index) => index % tiered(20, 1) === 0);
     const unbalanced = sample.filter((file) => {
       const count = (bracket: string): number =>
@@ -507,7 +507,7 @@ describe('tidy', () => {
     expect(unbalanced.map((file) => file.path)).toEqual([]);
   });
 
-  it('tells a regular expression from a division, and code in a template from its text', () => {
+  it('distinguishes a regular expression from a division, and template code from template text', () => {
     const kinds = (text: string): string[] => tokenize(text).map((token) => `${token.kind}:${token.text}`);
     expect(kinds('a / b / c')).toEqual(['word:a', 'punctuator:/', 'word:b', 'punctuator:/', 'word:c']);
     expect(kinds('a! / b; c /* / */ / d')).not.toContain('regex: b; c ');
@@ -524,7 +524,7 @@ describe('tidy', () => {
 });
 
 /** A copy of the house with its real configuration and one small file in every room, into which violations are planted. */
-describe('the tools in a copy of the house', () => {
+describe('the static checks in a copy of the project skeleton', () => {
   let copy = '';
   const plant = (path: string, text: string): void => {
     mkdirSync(dirname(join(copy, path)), { recursive: true });
@@ -564,14 +564,14 @@ describe('the tools in a copy of the house', () => {
   });
   afterAll(() => rmSync(copy, { recursive: true, force: true }));
 
-  it('are content with the empty house', async ({ annotate }) => {
+  it('pass on the empty skeleton', async ({ annotate }) => {
     await annotate('builds every room');
     expect(run('tsc', '-b')).toEqual({ code: 0, out: '' });
     expect(run('oxlint', '--type-aware').code).toBe(0);
     expect(run('node', join(root, 'tools/tidy.ts'), '.')).toMatchObject({ code: 0 });
   });
 
-  it('refuse an import against the arrows, Node and timers below runtime: the compiler', async ({ annotate }) => {
+  it('the compiler refuses upward imports, and Node APIs and timers below the runtime layer', async ({ annotate }) => {
     await annotate('builds every room');
     plant('src/core/kernel/against.ts', "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n");
     plant('src/core/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
@@ -588,7 +588,7 @@ describe('the tools in a copy of the house', () => {
     expect(out).toMatch(/src\/core\/budget\/print\.ts.*Cannot find name 'process'/);
   });
 
-  it('refuse the clock, randomness, printing and a promise nobody waits for: the linter', () => {
+  it('the linter refuses clock access, randomness, console output and floating promises', () => {
     plant('src/core/ports/now.ts', 'export const now: number = Date.now();\n');
     plant('src/core/ports/draw.ts', 'export const draw: number = Math.random();\n');
     plant('src/core/ports/print.ts', 'export const print = (): void => console.log(1);\n');
@@ -607,13 +607,13 @@ describe('the tools in a copy of the house', () => {
     expect(out).not.toMatch(/src\/runtime\/embedded\/index\.ts/);
   });
 
-  it('refuse a tuple assignment that is no swap: the linter', () => {
+  it('the linter refuses a tuple assignment that is not a swap', () => {
     plant('src/platform/tuples.ts', 'export let [a, b] = [1, 2];\n[a, b] = [b, a];\n[a, b] = [b, 3];\n');
     const { out } = run('oxlint', '--format=unix', 'src/platform');
     expect(out.match(/(?<=tuples\.ts:)\d+(?=.*no-tuple-assignment)/g)).toEqual(['1', '3']);
   });
 
-  it('refuse the same and more with what to do about it: tidy', () => {
+  it('tidy refuses rule violations and suggests a fix', () => {
     plant(
       'src/core/budget/past.ts',
       "import { here } from '../kernel/deep.ts';\nexport const wait: Promise<number> = Promise.resolve(here);\n",

@@ -174,7 +174,7 @@ describe('npm test', () => {
 });
 
 describe('the list of allowed skips', () => {
-  it('holds the beginning of a name and the reason', () => {
+  it('has a test name prefix and a reason on each line', () => {
     const allowed = allowedSkips('# a comment\n\nenvironments > with go # where go is installed\n');
     expect(reasonFor('environments > with go: tests are found', allowed)).toBe('where go is installed');
     expect(reasonFor('environments > with cargo', allowed)).toBeNull();

@@ -38,9 +38,9 @@ function history(change = () => {}) {
     { kind: 'recalled', at: 110, id: 'k-1', count: 1 },
     { kind: 'status', at: 120, agents: [{ name: 'triage', given_up: 0 }] },
   ];
-  const the = (fields) => entries.find((entry) => Object.entries(fields).every(([name, value]) => entry[name] === value));
-  const remove = (fields) => entries.splice(entries.indexOf(the(fields)), 1);
-  change({ the, remove, add: (...more) => entries.push(...more) });
+  const findEntry = (fields) => entries.find((entry) => Object.entries(fields).every(([name, value]) => entry[name] === value));
+  const remove = (fields) => entries.splice(entries.indexOf(findEntry(fields)), 1);
+  change({ the: findEntry, remove, add: (...more) => entries.push(...more) });
   return inTime(entries);
 }
 

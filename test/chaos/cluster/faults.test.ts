@@ -44,7 +44,7 @@ async function approveAll(world, node) {
 }
 
 describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NATS and root, a cluster under faults', () => {
-  const title = `keeps its promises for ${FAULT_COUNT * TICKETS_PER_FAULT} tickets and ${FAULT_COUNT} faults`;
+  const title = `keeps its guarantees for ${FAULT_COUNT * TICKETS_PER_FAULT} tickets and ${FAULT_COUNT} faults`;
   it(title, { timeout: scaled(900_000, 7_200_000) }, () =>
     inWorld([[], [], []], async (world, workload) => {
       const { history, nodes } = world;
@@ -79,7 +79,7 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NA
     }),
   );
 
-  it('is found out if a former owner is not fenced', () =>
+  it('fails the history checker if fencing of former owners is disabled', () =>
     inWorld([[FROM_SOURCE, '--import', join(import.meta.dirname, 'fencing-bug.ts')], []], async (world, workload) => {
       const scene = { world, workload, random: seeded(SEED), tickets: 12, victim: world.nodes[0] };
       await inject('pause an owner past its lease', scene);

@@ -35,7 +35,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     return (text) => dump.includes(text) || dump.includes(Buffer.from(text).toString('hex'));
   };
 
-  it('lets a NATS client that is no member neither read, forge nor replay a request', async () => {
+  it('prevents a NATS client outside the cluster from reading, forging or replaying a request', async () => {
     const cluster = await servers.create();
     const node = await cluster.join('bank', { node: 'a' });
     const calls = [];
@@ -209,7 +209,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
 });
 
 describe('encrypted fields of a contract', () => {
-  it('must exist, cannot be keys, and leave its hash alone', () => {
+  it("must exist in the schema, cannot be keys, and do not change the contract's hash", () => {
     expect(() => defineContract('payment', schema, { encrypted: ['crad'] })).toThrow(/crad is not a field/);
     expect(() => defineContract('payment', schema, { encrypted: ['card'], orderingKey: 'card' })).toThrow(
       /ordering or idempotency/,

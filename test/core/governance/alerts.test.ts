@@ -56,7 +56,7 @@ const orders = (count: number, over = {}): void => {
   for (let n = 0; n < count; n++) host.host!.deliver(world.say(host, Order, data, over));
 };
 
-it('says that a promise is missed when the loop of a host is late for three intervals, and that it is kept again', () => {
+it('fires the latency SLO alert after three slow intervals and resolves it on recovery', () => {
   const said = [30, 30, 30, 30, 0].map((late) => {
     turnMs = late;
     orders(20);
@@ -66,7 +66,7 @@ it('says that a promise is missed when the loop of a host is late for three inte
   expect(told[0]!.detail).toMatch(/test\.intent\.order\.v1.* is 3\d ms, above the target of 10 ms/);
 });
 
-it('says that what connects the hosts is away for longer than a moment, and that it is back', () => {
+it('fires an alert during a sustained bus outage and resolves it on reconnection', () => {
   const said = [true, false, true, true, false].map((isAway) => {
     world.isAway = isAway;
     return interval();
@@ -93,7 +93,7 @@ it.each([0, 2500, 5000, 7500])('reports a halt that is overdue for only 5 s, fro
   expect(told.map(({ state }) => state)).toEqual(['firing', 'resolved']);
 });
 
-it('says that a room fails and that messages are given up', () => {
+it('fires alerts for a failing actor and for dead letters', () => {
   host.react = () => {
     throw new Error('it cannot bear this');
   };
@@ -108,7 +108,7 @@ it('says that a room fails and that messages are given up', () => {
   expect(host.letters()).toHaveLength(5);
 });
 
-it('says how many were turned away in a flood, while control gets through', () => {
+it('reports how many messages were shed under overload, while control messages get through', () => {
   host.react = (_, out) => out.answer(null);
   orders(3 * FLOOD.messagesMin, { priority: 3 });
   const control = host.tell(world.say(host, Go, data, { priority: 0 }));
@@ -121,7 +121,7 @@ it('says how many were turned away in a flood, while control gets through', () =
   expect(interval()).toEqual(['flood resolved']);
 });
 
-it('every host says it by itself: a flood, what was given up, and who is slow; bulk is turned away, who means it is heard', async () => {
+it('a real host raises overload, dead-letter and latency alerts by default', async () => {
   let [heard, slowMs] = [0, 0];
   const handle: Actor['handle'] = (input) => {
     heard += 1;
@@ -135,7 +135,7 @@ it('every host says it by itself: a flood, what was given up, and who is slow; b
   const onAlert = ({ rule, labels, state }: Alert): void => void said.push(`${rule}${labels} ${state}`);
   const home = mkdtempSync(join(tmpdir(), 'skein-alerts-'));
   const real = await openHost({ realm: 'r', name: 'a', home, peers: 'none', rooms: [() => room], telemetry: counted, onAlert });
-  const looked = (): string[] => {
+  const nextAlerts = (): string[] => {
     vi.advanceTimersByTime(ALERT_INTERVAL);
     return said.splice(0);
   };
@@ -146,7 +146,7 @@ it('every host says it by itself: a flood, what was given up, and who is slow; b
   expect(heard).toBeGreaterThan(0);
   const shed = /^skein_host_shed_messages_total (\d+)$/m.exec(formatPrometheus(counted.read()));
   expect(Number(shed?.[1])).toBeGreaterThan(FLOOD.messagesMin);
-  expect(looked()).toContain('flood firing');
+  expect(nextAlerts()).toContain('flood firing');
   expect(real.alerts.map(({ rule }) => rule)).toContain('flood');
 
   for (let n = 0; n < 12; n++) {
@@ -156,14 +156,14 @@ it('every host says it by itself: a flood, what was given up, and who is slow; b
     while (!real.deliver(bad, resolve).ok) await after(2); // its rooms are being loaded again
     await promise;
   }
-  expect(looked()).toEqual(expect.arrayContaining(['flood resolved', 'dead-letters firing', 'room-failed firing']));
+  expect(nextAlerts()).toEqual(expect.arrayContaining(['flood resolved', 'dead-letters firing', 'room-failed firing']));
 
   slowMs = 3 * Note.p95;
   const late = `message-slo-missed{contract="${Note.type}"} firing`;
   const slow: boolean[] = [];
   for (let n = 0; n < 3; n++) {
     await real.say(Note, { n }, { priority: 0 });
-    slow.push(looked().includes(late));
+    slow.push(nextAlerts().includes(late));
   }
   expect(slow).toContain(true); // what came before may have been slow, too
   await real.say(Note, { n: 9 }, { priority: 0 });

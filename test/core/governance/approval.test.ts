@@ -14,7 +14,7 @@ import { cedarEngine, PolicyFiles } from '../../../src/runtime/embedded/index.ts
 const request = (input, name = 'shop.intent.refund.v1') =>
   ({ kind: 'message', id: '1', name, principal: 'a', resource: 'b', input, approvals: [], at: 0, retried: false }) as const;
 
-describe('the verdict ask', () => {
+describe('the policy verdict "ask"', () => {
   const decide = (text: string) => {
     const { policies } = cedarEngine().parse(text);
     const { set } = makePolicySet({ policies, schema: {}, packs: [], entities: [], reviewers: [], contracts: [] });

@@ -26,11 +26,11 @@ const order = (more = {}, terms: Partial<ContractTerms> = {}): Contract =>
   defineContract('desk.intent.order.v1', Type.Object({ n: Type.Integer(), ...more }, closed), { risk: 'gated', ...terms });
 const note = Type.Optional(Type.String({ maxLength: 20 }));
 
-const signs = (contract: Contract): ReturnType<typeof activate> => {
+const signContract = (contract: Contract): ReturnType<typeof activate> => {
   writePolicy(top, reviewers, { ...NO_AGENTS, 'contracts/order.json': JSON.stringify(contractDocument(contract)) });
   return activate(top, reviewers);
 };
-const opens = async (...contracts: Contract[]): Promise<string> => {
+const tryOpen = async (...contracts: Contract[]): Promise<string> => {
   const desk: Actor = { name: 'desk', recordVersion: 1, contracts, load() {}, handle() {}, query: () => null };
   try {
     await (await openHost({ realm: 'desk', name: 'a', home: join(top, '.skein'), peers: 'none', rooms: [() => desk] })).close();
@@ -40,23 +40,21 @@ const opens = async (...contracts: Contract[]): Promise<string> => {
   }
 };
 
-it('no host opens with another edition than two reviewers signed, and what it would say lies there for them', async ({
-  annotate,
-}) => {
+it('a host refuses to open with a contract that two reviewers have not signed, and saves it for review', async ({ annotate }) => {
   await annotate('hosts with stores on disk');
   const open = order({}, { risk: 'open' }); // a word in the code, and the gate would be passed by
-  expect(await opens(open)).toBe('open'); // nothing was named yet
-  expect(await signs(order())).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
-  expect(await opens(order())).toBe('open');
-  const refused = await opens(open);
+  expect(await tryOpen(open)).toBe('open'); // nothing was named yet
+  expect(await signContract(order())).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
+  expect(await tryOpen(order())).toBe('open');
+  const refused = await tryOpen(open);
   expect(refused).toContain('this host uses contracts that two reviewers have not signed');
   const path = join(top, '.skein/policy/unreviewed/desk.intent.order.v1.json');
   expect(refused).toContain(path);
   expect(JSON.parse(readFileSync(path, 'utf8'))).toEqual(contractDocument(open));
-  expect(await opens(order(), defineContract('desk.event.new.v1', Type.Object({}, closed)))).toContain('desk.event.new.v1');
+  expect(await tryOpen(order(), defineContract('desk.event.new.v1', Type.Object({}, closed)))).toContain('desk.event.new.v1');
 });
 
-it('hosts and policies that know the released edition of a work contract accept the current one', async ({ annotate }) => {
+it('hosts and policies that know the released version of a work contract accept the current one', async ({ annotate }) => {
   await annotate('hosts with stores on disk');
   const {
     tipTree: _,
@@ -71,9 +69,9 @@ it('hosts and policies that know the released edition of a work contract accept 
   const schema = Type.Object({ ...properties, limits: Type.Object(limits, closed) }, closed);
   const released = defineContract(work.ResumeIntent.type, schema);
   expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
-  await signs(released);
-  expect(await opens(work.ResumeIntent)).toBe('open');
-  expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
+  await signContract(released);
+  expect(await tryOpen(work.ResumeIntent)).toBe('open');
+  expect(await tryOpen(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
 });
 
 it('a built-in contract that has changed since a release keeps its signed policies, and connects to the latest release', () => {
@@ -94,7 +92,7 @@ it('a built-in contract that has changed since a release keeps its signed polici
   expect(sameMinor, 'raise their minor version, or hosts refuse each other').toEqual([]);
 });
 
-it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {
+it("a newly activated policy applies from a running host's next effect", async ({ annotate }) => {
   await annotate('a host with a store on disk');
   const outcomes: string[] = [];
   const handle: Actor['handle'] = (input, { now }, out) => {
@@ -113,38 +111,36 @@ it('a policy that comes into force while a host is at work holds from its next e
     rules: [{ kind: 'effect', name: 'work.agent' }],
     activities: { table: { 'work.agent': async () => null } },
   });
-  const works = async (): Promise<string | undefined> => {
+  const runEffect = async (): Promise<string | undefined> => {
     const before = outcomes.length;
     await host.say(Go, {});
     await until('it ended', () => outcomes.length > before, 5_000);
     return outcomes.at(-1);
   };
-  expect(await works()).toBe('done');
+  expect(await runEffect()).toBe('done');
   writePolicy(top, reviewers, NO_AGENTS);
   expect(await activate(top, reviewers)).toMatchObject({ ok: true, value: { active: true } });
   await new Promise((resolve) => setTimeout(resolve, 110)); // hosts look ten times a second
-  expect(await works()).toBe('refused');
+  expect(await runEffect()).toBe('refused');
   await host.close();
 });
 
-it('a change that somebody would not understand is refused, any other was tried in a simulated fleet before it is signed', async ({
-  annotate,
-}) => {
+it('a contract change is refused if incompatible, and otherwise simulated before it is signed', async ({ annotate }) => {
   await annotate('compares editions and simulates their exchange');
-  await signs(order());
-  const words = async (contract: Contract): Promise<string> => {
-    const answer = await signs(contract);
+  await signContract(order());
+  const signingOutcome = async (contract: Contract): Promise<string> => {
+    const answer = await signContract(contract);
     return answer.ok ? 'signed' : answer.problem.details.join('; ');
   };
-  expect(await words(order({ size: Type.Integer() }))).toBe(
+  expect(await signingOutcome(order({ size: Type.Integer() }))).toBe(
     'desk.intent.order.v1 is not compatible with the active version (/ must have required properties size): give it a new version',
   );
-  expect(await words(order({}, { risk: 'open' }))).toContain('give it a new version');
-  expect(await words(order({ note }))).toContain('raise minor to 1');
-  const signed = await signs(order({ note }, { minor: 1 }));
+  expect(await signingOutcome(order({}, { risk: 'open' }))).toContain('give it a new version');
+  expect(await signingOutcome(order({ note }))).toContain('raise minor to 1');
+  const signed = await signContract(order({ note }, { minor: 1 }));
   expect(signed).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
   expect(signed.ok && signed.value.evidence!.messagesExchanged).toBeGreaterThan(10);
-  expect(await opens(order())).toContain('desk.intent.order.v1');
+  expect(await tryOpen(order())).toContain('desk.intent.order.v1');
   const state = policyState(policyFiles(top));
   expect(state.ok && state.value.changes.map(({ by }) => by)).toEqual([
     ['alice', 'boris'],

@@ -56,7 +56,7 @@ const cover = (over: Readonly<Record<string, unknown>> = {}): Action => ({ ...or
 
 gateConformance('a compiled policy set', () => ({ gate: createGate({ set }), allowed: order() }));
 
-describe('the gate', () => {
+describe('the policy gate', () => {
   const gate: PolicyGate = createGate({ set });
 
   it('guards orders as their contract describes them', () => {
@@ -64,7 +64,7 @@ describe('the gate', () => {
     expect(gate.decide(order()).verdict).toBe('allow');
   });
 
-  it('trims to the strictest limit and says which one it was', () => {
+  it('trims an order to the strictest limit and names that limit', () => {
     const { decision, trims } = gate.explain(order({ size: '6.5', notional: '5000000' }));
     expect(trims).toEqual([
       { intent: 'o-1', field: 'size', before: '6.5', after: '2.6', limit: 'trading_risk.v1/checks.max_order_size_notional' },
@@ -81,7 +81,7 @@ describe('the gate', () => {
     expect(position[0]).toMatchObject({ after: '5.0', limit: 'trading_risk.v1/per_symbol.XAUUSD.max_position' });
   });
 
-  it('never lets through more than its limits, whatever is asked for', () => {
+  it('never allows an order above its limits', () => {
     const amount = (max: number): fc.Arbitrary<string> =>
       fc.integer({ min: 0, max: max * 10_000 }).map((each) => (each / 10_000).toFixed(4));
     const wish = fc.record({
@@ -107,7 +107,7 @@ describe('the gate', () => {
     );
   });
 
-  it('denies what nothing can be trimmed to, and asks for a halt where the pack does', () => {
+  it('denies an order that cannot be trimmed to fit, and requests a halt if the policy pack says so', () => {
     expect(gate.explain(order({ daily_drawdown_pct: '10.1' }))).toMatchObject({ decision: { verdict: 'deny' }, halt: true });
     expect(gate.explain(order({ size: '9', notional: '1' }))).toMatchObject({ decision: { verdict: 'trim' }, halt: false });
   });
@@ -119,7 +119,7 @@ describe('the gate', () => {
     expect(reasons).toEqual(['policy-error', 'bad-input', 'policy-error', 'policy-error']);
   });
 
-  it('denies what a pack guards once its review is overdue, and nothing else', () => {
+  it('denies only the actions that a policy pack covers once its review is overdue', () => {
     const late = NOON + 7 * 86_400_000;
     expect(gate.decide(order({}, late))).toMatchObject({ verdict: 'deny', reason: 'review-overdue' });
     expect(createGate({ set, overdue: 'say' }).decide(order({}, late)).verdict).toBe('allow');
@@ -132,7 +132,7 @@ describe('the gate', () => {
     expect(gate.decide(snapshot).verdict).toBe('allow');
   });
 
-  it('lets a capability permit what no role does, within its limits', () => {
+  it('lets a capability permit an action that no role permits, within its limits', () => {
     const terms = { actions: ['hedger.*'], resources: ['venue:*'], limits: { size: 10_000 }, expires: NOON + 1, holder: '' };
     const capability = { id: 'c', links: [terms], holder: '', expires: NOON + 1 };
     const capable = createGate({ set, capabilities: (who) => (who === 'agent:desk/ann' ? [capability] : []) });
@@ -147,7 +147,7 @@ describe('the gate', () => {
 });
 
 describe('the comparison with the Cedar engine', () => {
-  it('finds a compiled policy that differs by one operator, and nothing where none does', () => {
+  it('reports a mismatch only for a compiled policy with a changed operator', () => {
     const wrong = loaded.value.cedar.map(({ id, json }) => ({
       id,
       json: JSON.parse(JSON.stringify(json).replace('"&&"', '"||"')) as unknown,
@@ -221,7 +221,7 @@ describe('skein policy', () => {
     expect(poor.text).toContain('no test case covers seniors-cover');
   });
 
-  it('holds a pack to its review, also one without numbers, and refuses one that is in the future', async () => {
+  it('enforces the review date of a pack without numeric limits, and refuses a future date', async () => {
     const { run, policy } = desk('reviewed', []);
     const head = 'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\n';
     const write = (day: string): void =>
@@ -261,9 +261,7 @@ describe('skein policy', () => {
     ]);
   });
 
-  it('brings a set into force with two reviewers, goes back with one, and is not fooled by its own files', async ({
-    annotate,
-  }) => {
+  it('needs two reviewers to activate and one to roll back, and detects tampered policy files', async ({ annotate }) => {
     await annotate('compares with the Cedar engine for each signature');
     const { run, policy, top } = desk('active', [alice, boris]);
     const sign = async (by: TestReviewer): Promise<ActivationReport> => {

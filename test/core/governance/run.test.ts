@@ -9,7 +9,7 @@ import { ruleGate } from '../../../src/core/host/index.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
 
-it('a first policy is tried on what was done here before there was one', async () => {
+it('the first policy is evaluated against the actions of earlier runs', async () => {
   const top = repository('before', { 'a.txt': '' });
   const own = ruleGate([{ kind: 'effect', name: 'work.*', principal: '*', verdict: 'allow', reason: 'own-work' }]);
   const gate = openActiveGate(policyFiles(top), own, () => []);
@@ -38,9 +38,7 @@ it('a first policy is tried on what was done here before there was one', async (
 });
 
 describe('a run under a policy', () => {
-  it('leaves a forbidden task to a person, starts nothing for it, and refuses a forbidden change of any other', async ({
-    annotate,
-  }) => {
+  it('starts no agent for a forbidden task, and rejects a forbidden change from any other task', async ({ annotate }) => {
     await annotate('runs agents and checks in real processes');
     const top = repository('governed', {
       'package.json': JSON.stringify({ name: 'governed', scripts: { test: 'node -e ""' } }),

@@ -55,7 +55,7 @@ const pay = (set: Parameters<typeof createGate>[0]['set'], input: object) =>
 
 const interns = { type: 'Team', id: 'interns' };
 
-describe('a forbid', () => {
+describe('a forbid rule', () => {
   it.for<[string, string, unknown, unknown]>([
     ['Team', ' == Team::"interns"', interns, { type: 'Team', id: 'staff' }],
     ['Team', ' == Team::"interns"', { __entity: interns }, { type: 'Team', id: 'staff' }],

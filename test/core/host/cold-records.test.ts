@@ -70,7 +70,7 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
   it('loads only the other tables, and reads cold records for its actor and for callers', async () => {
     const loaded: string[] = [];
     const read = Promise.withResolvers<unknown>();
-    const room = (recordVersion: number) => (): ColdActor => ({
+    const actorFactory = (recordVersion: number) => (): ColdActor => ({
       name: 'cold',
       recordVersion,
       contracts: [Loose],
@@ -91,7 +91,7 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
     });
     const home = mkdtempSync(join(directory, 'home-'));
     const open = (version: number) =>
-      openHost({ realm: 'test', name: 'a', home, peers: 'none', rooms: [room(version)], ...options });
+      openHost({ realm: 'test', name: 'a', home, peers: 'none', rooms: [actorFactory(version)], ...options });
     const first = await open(2);
     await first.say(Loose, { to: '', account: '', n: 1 });
     await first.close();

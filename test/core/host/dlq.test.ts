@@ -52,7 +52,7 @@ async function stored(...letters: own.DeadLetter[]): Promise<{ run: string; stor
   return { run: '1', store: path };
 }
 
-it('a retry while nobody holds the store is noted, and the host hands it in through its gates when it opens', async () => {
+it('a retry requested while the host is stopped goes through its admission checks at the next start', async () => {
   const { world, letter } = poisoned();
   const at = await stored(letter);
   expect(await retryOrDropLetter(at, letter.key, 'retry')).toEqual({ ok: true, value: 'noted' });
@@ -65,7 +65,7 @@ it('a retry while nobody holds the store is noted, and the host hands it in thro
   expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
 });
 
-it('a retry that an earlier release noted in the letter alone is handed in too', () => {
+it('a retry that an earlier release recorded only in the dead letter is also redelivered', () => {
   const { world, letter } = poisoned();
   const b = world.hosts.get(B)!;
   const record = b.records.get(`host/dead/${letter.key}`)!;
@@ -76,7 +76,7 @@ it('a retry that an earlier release noted in the letter alone is handed in too',
   expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
 });
 
-it('what a room gives up is a dead letter with its tries, and comes back for the part of the room that gave it up', () => {
+it('a message that an actor dead-letters keeps its attempts and is retried at the same sub-address', () => {
   const world = new SmallWorld();
   const b = world.host(B);
   world.pass(10);
@@ -102,7 +102,7 @@ it('what a room gives up is a dead letter with its tries, and comes back for the
   expect([b.handled, b.letters()]).toEqual([[order.id, letter!.key.slice('own/'.length)], []]);
 });
 
-it('a drop is written to the store and to its ledger; a letter that is gone is said to be', async () => {
+it('dropping a dead letter is recorded in the store and the ledger, and a missing one is reported', async () => {
   const at = await stored(poisoned().letter);
   const { key } = readDeadLetterRecords(at.store)[0]!;
   expect(await retryOrDropLetter(at, key, 'drop')).toEqual({ ok: true, value: 'dropped' });
@@ -112,7 +112,7 @@ it('a drop is written to the store and to its ledger; a letter that is gone is s
   expect(await retryOrDropLetter(at, key, 'drop')).toMatchObject({ ok: false, problem: { kind: 'refused' } });
 });
 
-it('the verb lists, shows, retries and drops, by the end of a key', async () => {
+it('skein dlq lists, shows, retries and drops dead letters by key suffix', async () => {
   const { letter } = poisoned();
   const { store } = await stored(letter);
   const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
@@ -131,7 +131,7 @@ it('the verb lists, shows, retries and drops, by the end of a key', async () => 
   expect(await call('eat')).toMatchObject({ code: 2 });
 });
 
-it('the verb finds each letter by what its list shows, also where keys end alike', async () => {
+it('skein dlq accepts each key as listed, even when keys share a suffix', async () => {
   const { letter } = poisoned();
   // The first message of two hosts, and of another life of one of them.
   const keys = [`${B}00000001`, `${B}00000002`, 'aaaaaaaaaaaa00000001'].map((life) => `in/${life}000000000001`);
@@ -143,7 +143,7 @@ it('the verb finds each letter by what its list shows, also where keys end alike
   expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
 });
 
-it('the report of a gap never counts as an invalid record, which may be evicted, whatever its latest failure was', () => {
+it('a dead letter that reports a gap is never evicted as an invalid record', () => {
   const gap = 'the source "orders" has a gap: records 1 to 2 were deleted';
   const isEvictable = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
   expect([gap, 'the fleet is halted'].map((detail) => isEvictable({ problem: gap, text: '' }, detail))).toEqual([false, false]);

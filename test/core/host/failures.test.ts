@@ -59,16 +59,16 @@ describe('a full disk', () => {
         world.pass(10);
       }
     };
-    const tell = (n: number, contract = Loose) => {
+    const deliver = (n: number, contract = Loose) => {
       const told = a.tell(world.say(a, contract, { to: '', account: 'x', n }, { idempotencyKey: `key ${n}` }));
       pass(40);
       return told;
     };
     pass(30);
-    return { a, host: a.host as Host, disk, pass, tell };
+    return { a, host: a.host as Host, disk, pass, tell: deliver };
   }
 
-  it('is named to senders and queries, and the host goes on when there is room again', () => {
+  it('is reported to senders and queries until space is freed and the host recovers', () => {
     const { a, host, disk, pass, tell } = start(true);
     tell(1, Work);
     disk.isFull = true;
@@ -95,7 +95,7 @@ describe('a full disk', () => {
     expect([isClosed, disk.openings]).toEqual([true, 1]);
   });
 
-  it('stops a host that was not told to wait', () => {
+  it('stops a host that is not configured to wait for space', () => {
     const { a, disk, tell } = start(false);
     disk.isFull = true;
     tell(1);

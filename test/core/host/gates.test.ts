@@ -13,7 +13,7 @@ const A = 'aaaaaaaaaaaa';
 const B = 'bbbbbbbbbbbb';
 
 /** Says what it is told to say, and remembers what it was asked. */
-class Told implements Gate {
+class ScriptedGate implements Gate {
   policy = 'p1';
   readonly asked: Action[] = [];
   /** `allow`, `deny`, `throw`, or what to leave of the input. */
@@ -36,26 +36,26 @@ const retry = (world: SmallWorld, host: SmallHost, key: string): ReturnType<Smal
   return host.tell({ ...envelope, type: own.RetryDead.type, dataschema: own.RetryDead.hash, data: { key } });
 };
 
-describe('a message under a gated contract', () => {
-  it('comes in only with an approval that names a decision under the policy in force, and with the gate’s own yes', () => {
+describe('a message whose contract requires a policy check', () => {
+  it("is admitted only with an approval under the active policy and the consent of the receiver's gate", () => {
     const world = new SmallWorld();
-    const gate = new Told();
+    const gate = new ScriptedGate();
     const b = world.host(B, { gate });
     world.pass(10);
-    const said = (over: Partial<Envelope>): unknown => {
+    const admissionResult = (over: Partial<Envelope>): unknown => {
       const told = b.tell(world.say(b, Risky, order, over));
       world.pass(20);
       return told.refusal === null ? 'taken' : told.refusal?.reason;
     };
-    expect(said({})).toBe('denied');
-    expect(said({ approvals: ['d0', '@p1', 'd0@'] })).toBe('denied');
-    expect(said(approved('p0'))).toBe('denied');
+    expect(admissionResult({})).toBe('denied');
+    expect(admissionResult({ approvals: ['d0', '@p1', 'd0@'] })).toBe('denied');
+    expect(admissionResult(approved('p0'))).toBe('denied');
     expect(gate.asked).toEqual([]);
-    expect(said(approved())).toBe('taken');
+    expect(admissionResult(approved())).toBe('taken');
     gate.verdict = () => 'deny';
-    expect(said(approved())).toBe('denied');
+    expect(admissionResult(approved())).toBe('denied');
     gate.verdict = () => 'throw';
-    expect(said(approved())).toBe('denied');
+    expect(admissionResult(approved())).toBe('denied');
     expect(b.handled).toHaveLength(1);
     expect(b.entries.filter(({ kind }) => kind === 'decision').map(({ body }) => body['verdict'])).toEqual([
       'allow',
@@ -64,7 +64,7 @@ describe('a message under a gated contract', () => {
     ]);
   });
 
-  it('stays outside a host without a gate, and inside one as well', () => {
+  it('is neither received nor sent by a host without a policy gate', () => {
     const world = new SmallWorld();
     const [a, b] = [world.host(A), world.host(B)];
     world.pass(10);
@@ -76,9 +76,9 @@ describe('a message under a gated contract', () => {
     expect([b.handled, world.sent.filter(({ type }) => type === Risky.type)]).toEqual([[], []]);
   });
 
-  it('goes out with the approval of its host’s gate, and is done with what the gates left of it', () => {
+  it("is sent with the approval of the sender's gate and delivered as the gates trimmed it", () => {
     const world = new SmallWorld();
-    const [ours, theirs] = [new Told(), new Told()];
+    const [ours, theirs] = [new ScriptedGate(), new ScriptedGate()];
     const [a, b] = [world.host(A, { gate: ours }), world.host(B, { gate: theirs })];
     ours.verdict = (action) => (action.kind === 'message' ? { ...order, account: 'risky/1', n: 5 } : 'allow');
     world.pass(10);
@@ -94,9 +94,9 @@ describe('a message under a gated contract', () => {
     expect(a.letters()).toMatchObject([{ reason: 'denied', kind: 'out' }]);
   });
 
-  it('cannot be had by asking for an effect: the adapter asks for each, and does what was left of it', () => {
+  it('has each of its effects checked, and possibly trimmed, by the policy gate', () => {
     const world = new SmallWorld();
-    const gate = new Told();
+    const gate = new ScriptedGate();
     const a = world.host(A, { gate });
     world.pass(10);
     const outcomes = ['deny', 'throw', 'allow', { n: 0 }].map((verdict, n) => {
@@ -117,9 +117,9 @@ describe('a message under a gated contract', () => {
     ]);
   });
 
-  it('starts on no approval of another policy than the one in force, nor on one without a decision', () => {
+  it('starts no effect with an approval from an inactive policy', () => {
     const world = new SmallWorld();
-    const gate = new Told();
+    const gate = new ScriptedGate();
     const a = world.host(A, {
       gate: {
         policy: 'p1',
@@ -133,10 +133,10 @@ describe('a message under a gated contract', () => {
   });
 });
 
-describe('a dead letter that is handed in again', () => {
-  it('passes the gate that a first delivery passes: while it says no, the letter stays and its history grows', () => {
+describe('a retried dead letter', () => {
+  it('stays a dead letter, with a longer history, while the policy gate denies it', () => {
     const world = new SmallWorld();
-    const gate = new Told();
+    const gate = new ScriptedGate();
     const verified: boolean[] = [];
     const b = world.host(B, {
       gate,
@@ -185,11 +185,11 @@ describe('a dead letter that is handed in again', () => {
     expect(retry(world, b, letter!.key).refusal ?? 'later').toBe('later');
   });
 
-  it('is refused by every gate that would refuse it the first time, whatever gate that is', () => {
+  it('is refused by every admission check that would refuse a first delivery', () => {
     const gates = ['verify', 'gate', 'halt', 'contract', 'none'] as const;
     const property = fc.property(fc.constantFrom(...gates), fc.boolean(), (closed, out) => {
       const world = new SmallWorld();
-      const gate = new Told();
+      const gate = new ScriptedGate();
       const register = new SimHaltRegister({
         timeline: timelineOf(world),
         random: seededRandom('h'),
@@ -237,7 +237,7 @@ describe('a dead letter that is handed in again', () => {
     fc.assert(property, { numRuns: 30, seed: 3 });
   });
 
-  it('of a peer goes out again under its own id, and may be dropped; the ledger says who decided', () => {
+  it('for a peer is resent under its original id or dropped, and the ledger records who decided', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -258,9 +258,9 @@ describe('a dead letter that is handed in again', () => {
     expect(decided).toEqual(['retried agent:test/a', 'dropped agent:test/a']);
   });
 
-  it('for a room of the same host goes to that room, and not over the bus', () => {
+  it('for a local actor is delivered without using the bus', () => {
     const world = new SmallWorld();
-    const gate = new Told();
+    const gate = new ScriptedGate();
     gate.verdict = () => 'deny';
     const a = world.host(A, { gate });
     world.pass(10);
@@ -275,7 +275,7 @@ describe('a dead letter that is handed in again', () => {
     expect(world.sent.filter(({ type }) => type === Risky.type)).toEqual([]);
   });
 
-  it('is a timer, fired once more', () => {
+  it('for a timer fires the timer again', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -315,7 +315,7 @@ interface Known {
 }
 
 describe('a halt', () => {
-  it('lets no effect start on a host after it was durable there, whatever is halted, resumed and cut off', () => {
+  it('lets no effect start once it is durable on a host, under random halts, resumes and partitions', () => {
     let started = 0;
     let refused = 0;
     const states: readonly HaltState[] = ['RUNNING', 'REDUCING', 'HALTED', 'HALTED', 'KILLED'];
@@ -383,7 +383,7 @@ describe('a halt', () => {
     expect(refused).toBeGreaterThan(500);
   });
 
-  it('is in force until the record was read: a host whose record cannot be read does not open', () => {
+  it('is assumed until the halt record is read, so an unreadable record keeps a host from opening', () => {
     const world = new SmallWorld();
     const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
     const a = world.host(A, {
@@ -398,10 +398,10 @@ describe('a halt', () => {
     expect(a.host!.deliver(world.say(a, Work, order))).toMatchObject({ refusal: { reason: 'unavailable' } });
   });
 
-  it('ends what is in flight, refuses risky messages, leaves the others, and lets reducing effects pass while REDUCING', () => {
+  it('cancels running effects and refuses only risky messages, but allows reducing effects while REDUCING', () => {
     const world = new SmallWorld();
     const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
-    const gate = new Told();
+    const gate = new ScriptedGate();
     const a = world.host(A, { gate, makeHalt: () => register.port(() => world.now) });
     world.pass(10);
     const halt = (epoch: number, state: HaltState, ends?: number): void => {
@@ -443,10 +443,10 @@ describe('a halt', () => {
     ]);
   });
 
-  it('is what the dead letter of a risky message names that it kept from leaving, and not the peer', () => {
+  it('is named as the cause in the dead letter of a risky message that it blocked', () => {
     const world = new SmallWorld();
     const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
-    const a = world.host(A, { gate: new Told(), makeHalt: () => register.port(() => world.now) });
+    const a = world.host(A, { gate: new ScriptedGate(), makeHalt: () => register.port(() => world.now) });
     register.append({ scope: 'global', epoch: 1, state: 'HALTED', by: 'ada', reason: 'drill', at: 1 }, () => {});
     world.pass(50);
     a.tell(world.say(a, Go, { ...order, account: 'risky/1' }));
@@ -455,7 +455,7 @@ describe('a halt', () => {
     expect(a.letters()).toMatchObject([{ reason: 'halted', detail: expect.not.stringContaining('was sent') as string }]);
   });
 
-  it('merges to the same state in any order and any number of times, and KILLED stays', () => {
+  it('has records that merge commutatively and idempotently, with KILLED being final', () => {
     const record = fc
       .record({
         scope: fc.constantFrom('global', 'room/desk'),

@@ -66,7 +66,7 @@ describe('idempotency keys', () => {
     expect(JSON.stringify(stored)).not.toContain('invoice');
   });
 
-  it('count for a day, and are then deleted page by page', () => {
+  it('are valid for a day, and are then deleted page by page', () => {
     const { world, a, pay, seen, restart } = start();
     pay(...range(1200));
     world.pass(DAY - HOUR);
@@ -84,7 +84,7 @@ describe('idempotency keys', () => {
     expect(seen).toHaveLength(1202);
   });
 
-  it('of store layout 3 are converted and still count, also those without a sender', () => {
+  it('from store layout 3 still deduplicate after migration, including those without a sender', () => {
     const { world, a, order, pay, seen, restart } = start();
     const until = world.now + HOUR;
     for (const n of range(1500))
@@ -100,7 +100,7 @@ describe('idempotency keys', () => {
     expect(pay(0, 1500)).toEqual([0, 1500]);
   });
 
-  it('of an agent are listed page by page after a restart, and count on the host that adopts it', () => {
+  it('of an agent are listed in pages after a restart, and stay valid on the host that adopts it', () => {
     const { world, a, order, restart } = start();
     const b = world.host(B);
     const agent = 'agent:test/clerk';

@@ -112,7 +112,7 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
   return done.length - new Set(done).size;
 }
 
-it('an agent that moves has every message once, under loss, doubles, delays and crashes of all', () => {
+it('a migrating agent handles every message once under loss, duplication, delays and crashes', () => {
   const share = fc.constantFrom(0, 0.2, 0.5);
   const once = (seed: number, lost: number, crash: number): void => {
     expect(run(seed, lost, crash, false), `seed ${seed}`).toBe(0);
@@ -120,7 +120,7 @@ it('an agent that moves has every message once, under loss, doubles, delays and 
   fc.assert(fc.property(fc.nat(10_000), share, fc.constantFrom(0, 0.02, 0.05), once), { numRuns: scaled(8, 300), seed: 7 });
 });
 
-it('an agent that forgets what it had when it moves would be found out', () => {
+it('the exactly-once check fails if a migrating agent forgets which messages it has handled', () => {
   const twice = Array.from({ length: 10 }, (_, seed) => run(seed, 0.5, 0.02, true));
   expect(Math.max(...twice)).toBeGreaterThan(0);
 });

@@ -14,7 +14,7 @@ const sentTo = (world: SmallWorld, host: string, type: string): Envelope[] =>
   world.sent.filter((envelope) => envelope.audience === address(host) && envelope.type === type);
 
 describe('a durable message to another host', () => {
-  it('is handled once or is a dead letter, in order per key, under loss, doubles, delays and crashes of both', () => {
+  it('is handled once or dead-lettered, in order per key, under loss, duplication, delays and crashes', () => {
     let handledInAll = 0;
     const run = (seed: number, lost: number, doubled: number, crash: number): void => {
       const world = new SmallWorld(`delivery ${seed}`);
@@ -56,7 +56,7 @@ describe('a durable message to another host', () => {
     expect(handledInAll).toBeGreaterThan(600);
   });
 
-  it('is sent again five times at growing distances, then it is a dead letter with its bytes and history', () => {
+  it('is retried five times with backoff and then dead-lettered with its payload and history', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -78,7 +78,7 @@ describe('a durable message to another host', () => {
     expect(a.table('peer-outbox')).toBe(0);
   });
 
-  it('arrives at a peer that was away for half a minute, all of a thousand', () => {
+  it('is delivered after a 30 s outage of the peer, for all of 1,000 messages', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -89,7 +89,7 @@ describe('a durable message to another host', () => {
     expect([a.letters().length, b.handled.length]).toEqual([0, 1000]);
   });
 
-  it('waits for what connects the hosts, however long that is away, and that is no try', () => {
+  it('waits out a bus outage of any length without using an attempt', () => {
     const world = new SmallWorld();
     const [a, b] = [world.host(A), world.host(B)];
     world.pass(10);
@@ -102,7 +102,7 @@ describe('a durable message to another host', () => {
     expect(b.handled).toHaveLength(1);
   });
 
-  it('keeps its count of tries over a restart, and a restart is no try', () => {
+  it('keeps its attempt count unchanged across a restart', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -116,7 +116,7 @@ describe('a durable message to another host', () => {
     expect(sentTo(world, B, Order.type)).toHaveLength(1 + 5 + 5); // the first, one of each new life, five redeliveries
   });
 
-  it('is forgotten when its room takes it back, under way or given up, and what waited behind it goes', () => {
+  it('is removed when its actor withdraws it, which unblocks the messages behind it', () => {
     for (const wait of [10, 200_000]) {
       const world = new SmallWorld();
       const a = world.host(A);
@@ -145,7 +145,7 @@ describe('a durable message to another host', () => {
     }
   });
 
-  it('is a dead letter when its time is over before anybody answered', () => {
+  it('is dead-lettered if it expires unacknowledged', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     a.react = (envelope, out) => {
@@ -159,7 +159,7 @@ describe('a durable message to another host', () => {
     expect(a.letters().find(({ bytes }) => bytes!.includes('"short"'))).toMatchObject({ reason: 'timed-out' });
   });
 
-  it('is a dead letter at once when its receiver refuses it for good, and stays when it may not yet', () => {
+  it('is dead-lettered at once on a permanent refusal, but kept on a temporary one', () => {
     const world = new SmallWorld();
     const [a, b] = [world.host(A), world.host(B, { verify: () => null })];
     world.pass(10);
@@ -173,7 +173,7 @@ describe('a durable message to another host', () => {
     expect(JSON.parse(b.letters()[0]!.bytes!)).toEqual(sentTo(world, B, Order.type)[0]);
   });
 
-  it('is not ended by the acknowledgement of a host that it was not for', () => {
+  it('ignores an acknowledgement from a host other than its recipient', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -197,7 +197,7 @@ describe('a durable message to another host', () => {
     expect(a.table('peer-outbox')).toBe(0);
   });
 
-  it('is not acknowledged where its signature is not good: who says so is nobody', () => {
+  it('is not acknowledged if its signature is invalid', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.host(B, { verify: () => ({ reason: 'bad-signature', detail: 'no' }) });
@@ -209,8 +209,8 @@ describe('a durable message to another host', () => {
   });
 });
 
-describe('a peer that takes nothing', () => {
-  it('stops the bulk of the room that fills it at 1,024 messages, not its control lane, until it takes some', () => {
+describe('a peer that accepts no messages', () => {
+  it("causes backpressure on the sending actor's bulk lane at 1,024 messages, but not on its control lane", () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -237,7 +237,7 @@ describe('a peer that takes nothing', () => {
     expect([b.handled.length, a.table('peer-outbox')]).toEqual([1101, 0]);
   });
 
-  it('stops it at 4 MiB as well', () => {
+  it('causes backpressure on the sending actor at 4 MiB', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -258,7 +258,7 @@ describe('idempotency keys', () => {
     return told;
   };
 
-  it('give whoever says it again the result of the first time, also after a crash', () => {
+  it('return the first result for a duplicate, also after a crash', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -270,46 +270,57 @@ describe('idempotency keys', () => {
     expect(a.handled).toHaveLength(1);
   });
 
-  it('are names that each sender gives for itself: for one kind of message, and for whoever it asks', () => {
+  it('are scoped to the sender, the message type and the recipient', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
-    const say = (contract: typeof Order, over: Partial<Envelope>): unknown => {
+    const admissionResult = (contract: typeof Order, over: Partial<Envelope>): unknown => {
       const told = a.tell(world.say(a, contract, { to: B, account: 'x', n: 1 }, { idempotencyKey: 'invoice-1', ...over }));
       world.pass(20);
       return told.refusal?.reason ?? 'taken';
     };
     const [other, audience] = ['agent:test/b', `${address(A)}/desk`];
-    expect([say(Order, {}), say(Order, { source: other }), say(Loose, {}), say(Order, { audience })]).toEqual(
-      Array.from({ length: 4 }, () => 'taken'),
-    );
-    expect([say(Order, {}), say(Order, { source: other }), say(Loose, {}), say(Order, { audience })]).toEqual(
-      Array.from({ length: 4 }, () => 'duplicate'),
-    );
+    expect([
+      admissionResult(Order, {}),
+      admissionResult(Order, { source: other }),
+      admissionResult(Loose, {}),
+      admissionResult(Order, { audience }),
+    ]).toEqual(Array.from({ length: 4 }, () => 'taken'));
+    expect([
+      admissionResult(Order, {}),
+      admissionResult(Order, { source: other }),
+      admissionResult(Loose, {}),
+      admissionResult(Order, { audience }),
+    ]).toEqual(Array.from({ length: 4 }, () => 'duplicate'));
     expect(a.handled).toHaveLength(4);
     // Of a pool that takes a stage of a pipeline any member may pass a piece on: once.
     const staged = { routing: 'pipeline', correlation: 'c'.repeat(32) as Id } as const;
-    expect([say(Order, staged), say(Order, { ...staged, source: other })]).toEqual(['taken', 'duplicate']);
+    expect([admissionResult(Order, staged), admissionResult(Order, { ...staged, source: other })]).toEqual([
+      'taken',
+      'duplicate',
+    ]);
   });
 
-  it('are the field that its contract names, where the sender says no other', () => {
+  it('default to the field that the contract names', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
-    const say = (n: number, over: Partial<Envelope> = {}): unknown => {
+    const admissionResult = (n: number, over: Partial<Envelope> = {}): unknown => {
       const told = a.tell(world.say(a, Numbered, { to: B, account: 'x', n }, over));
       world.pass(20);
       return [told.refusal?.reason ?? 'taken', told.result];
     };
-    expect([say(1), say(1), say(2), say(1, { idempotencyKey: 'again' })]).toEqual([
-      ['taken', { took: 1 }],
-      ['duplicate', { took: 1 }],
-      ['taken', { took: 2 }],
-      ['taken', { took: 1 }],
-    ]);
+    expect([admissionResult(1), admissionResult(1), admissionResult(2), admissionResult(1, { idempotencyKey: 'again' })]).toEqual(
+      [
+        ['taken', { took: 1 }],
+        ['duplicate', { took: 1 }],
+        ['taken', { took: 2 }],
+        ['taken', { took: 1 }],
+      ],
+    );
   });
 
-  it('are no longer than a result may be: a room that answers more fails there', () => {
+  it("fail the message if the actor's result is too large to store", () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
@@ -321,7 +332,7 @@ describe('idempotency keys', () => {
 });
 
 describe('admission', () => {
-  it('takes what another version of the contract adds away, and refuses what then does not keep ours', () => {
+  it('strips the fields that another contract version adds before validating against the local version', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     let seen: unknown = null;
@@ -329,12 +340,12 @@ describe('admission', () => {
     world.pass(10);
     const data = { to: B, account: 'x', n: 1 };
     const newer = { dataschema: 'ab'.repeat(32), data: { ...data, currency: 'EUR' } };
-    const say = (over: Partial<Envelope>): unknown => {
+    const admissionResult = (over: Partial<Envelope>): unknown => {
       const told = a.tell(world.say(a, Order, data, over));
       world.pass(20);
       return told.refusal === null ? 'taken' : told.refusal?.reason;
     };
-    expect([say(newer), seen]).toEqual(['taken', data]);
+    expect([admissionResult(newer), seen]).toEqual(['taken', data]);
     // Given up on it is kept whole: a later version of this host may know what was added.
     a.react = () => {
       throw new Error('cannot yet');
@@ -346,12 +357,12 @@ describe('admission', () => {
     }
     expect(JSON.parse(a.letters()[0]!.bytes!)).toEqual(poison);
     a.react = null;
-    expect(say({ data: newer.data })).toBe('invalid');
-    expect(say({ ...newer, data: { to: B, account: 'x' } })).toBe('invalid');
-    expect(say({ ...newer, dataschema: 'ab' })).toBe('invalid');
+    expect(admissionResult({ data: newer.data })).toBe('invalid');
+    expect(admissionResult({ ...newer, data: { to: B, account: 'x' } })).toBe('invalid');
+    expect(admissionResult({ ...newer, dataschema: 'ab' })).toBe('invalid');
   });
 
-  it('refuses a hand-off that names another shard than the one that says it', () => {
+  it('refuses a hand-off that names a shard other than its sender', () => {
     const world = new SmallWorld();
     const takes: Actor = {
       name: 'shards',
@@ -363,7 +374,7 @@ describe('admission', () => {
     };
     const a = world.host(A, { rooms: [() => takes] });
     world.pass(10);
-    const say = (sender: string): unknown => {
+    const admissionResult = (sender: string): unknown => {
       const told = a.tell(
         world.say(a, fleet.HandoffIntent as never, { sender, task_id: 't', task: {}, fence: 1 } as never, {
           source: 'agent:test/shard_a',
@@ -372,7 +383,7 @@ describe('admission', () => {
       world.pass(20);
       return told.refusal?.reason ?? 'taken';
     };
-    expect(['shard_a', 'agent:test/shard_a', 'shard_b', 'agent:test/shard_b', 'a'].map(say)).toEqual([
+    expect(['shard_a', 'agent:test/shard_a', 'shard_b', 'agent:test/shard_b', 'a'].map(admissionResult)).toEqual([
       'taken',
       'taken',
       'invalid',
@@ -381,29 +392,29 @@ describe('admission', () => {
     ]);
   });
 
-  it('refuses what is for another host, and what lives longer than its contract allows', () => {
+  it('refuses a message for another host or with a longer TTL than its contract allows', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
-    const say = (over: Partial<Envelope>): unknown =>
+    const admissionResult = (over: Partial<Envelope>): unknown =>
       a.tell(world.say(a, Order, { to: B, account: 'x', n: 1 }, over)).refusal?.reason;
-    expect(say({ audience: address(B) })).toBe('not-for-me');
-    expect(say({ audience: `${address(A)}b` })).toBe('not-for-me');
-    expect(say({ ttl: Order.ttlMax + 1 })).toBe('invalid');
-    expect(say({ ttl: 0 })).toBe('invalid');
-    expect(say({ audience: `${address(A)}/desk`, ttl: Order.ttlMax })).toBe(undefined);
+    expect(admissionResult({ audience: address(B) })).toBe('not-for-me');
+    expect(admissionResult({ audience: `${address(A)}b` })).toBe('not-for-me');
+    expect(admissionResult({ ttl: Order.ttlMax + 1 })).toBe('invalid');
+    expect(admissionResult({ ttl: 0 })).toBe('invalid');
+    expect(admissionResult({ audience: `${address(A)}/desk`, ttl: Order.ttlMax })).toBe(undefined);
   });
 
-  it('grants other clocks 2 s in both directions, and not a millisecond more', () => {
+  it('tolerates exactly 2 s of clock skew in either direction', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);
-    const say = (age: number): unknown =>
+    const admissionResult = (age: number): unknown =>
       a.tell(world.say(a, Order, { to: B, account: 'x', n: 1 }, { time: world.now - age, ttl: 1000 })).refusal?.reason;
-    expect([-2001, -2000, 3000, 3001].map(say)).toEqual(['invalid', undefined, undefined, 'expired']);
+    expect([-2001, -2000, 3000, 3001].map(admissionResult)).toEqual(['invalid', undefined, undefined, 'expired']);
   });
 
-  it('lets a message that waited until its time was over go no further', () => {
+  it('does not deliver a message that expired while queued', () => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);

@@ -14,8 +14,8 @@ export interface ActivitiesBench {
 }
 
 export function activitiesConformance(name: string, makeActivities: () => ActivitiesBench): void {
-  describe(`${name} as activities`, () => {
-    it('reports what a function returned, after start has returned', async () => {
+  describe(`${name} as an activity runner`, () => {
+    it("reports a function's result asynchronously", async () => {
       const { activities, wait } = makeActivities();
       let inside = true;
       const outcome = new Promise<ActivityOutcome>((resolve) =>
@@ -28,13 +28,13 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
       expect(await wait(outcome)).toEqual({ status: 'done', value: { n: 7 } });
     });
 
-    it('tells failures that may be retried from those that may not', async () => {
+    it('distinguishes retryable from permanent failures', async () => {
       const { activities, wait } = makeActivities();
       expect(await wait(run(activities, request('stumble')))).toMatchObject({ status: 'failed', retryable: true });
       expect(await wait(run(activities, request('break')))).toMatchObject({ status: 'failed', retryable: false });
     });
 
-    it('fails a name that nobody knows, with the name in the words', async () => {
+    it('fails an unknown activity with an error that names it', async () => {
       const { activities, wait } = makeActivities();
       const outcome = await wait(run(activities, request('no-such-activity')));
       expect(outcome).toMatchObject({
@@ -51,7 +51,7 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
       expect(now()).toBeGreaterThanOrEqual(deadline);
     });
 
-    it('reports cancelled for what was cancelled, also at once after start', async () => {
+    it('reports a cancelled activity as cancelled, even immediately after its start', async () => {
       const { activities, idle, wait } = makeActivities();
       const early = run(activities, request('hang', { key: 'early' }));
       activities.cancel('work', 'early', 1);
@@ -62,7 +62,7 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
       expect(await wait(late)).toMatchObject({ status: 'cancelled' });
     });
 
-    it('cancels only under the fence it was started with', async () => {
+    it('cancels an activity only with the fencing token that started it', async () => {
       const { activities, idle, wait } = makeActivities();
       let ended = 0;
       const outcome = run(activities, request('hang', { fence: 2 })).then((one) => {
@@ -77,7 +77,7 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
       expect(await wait(outcome)).toMatchObject({ status: 'cancelled' });
     });
 
-    it('reports exactly one outcome for each start, whatever is done to it', async () => {
+    it('reports exactly one outcome for each started activity', async () => {
       const { activities, idle, now } = makeActivities();
       const outcomes = new Map<string, number>();
       const names = ['echo', 'hang', 'break', 'stumble', 'nobody'];

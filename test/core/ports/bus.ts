@@ -9,7 +9,7 @@ const TOPIC = 'sk.r.t.work.event.done.v1';
 
 export function busConformance(name: string, makeBus: MakeBus): void {
   describe(`${name} as a bus`, () => {
-    it('delivers after send has returned, to the audience and nobody else', async () => {
+    it('delivers asynchronously and only to the addressee', async () => {
       const { bus, idle } = makeBus();
       const got: string[] = [];
       bus.attach(
@@ -28,7 +28,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.toSorted()).toEqual(['a1', 'topic2']);
     });
 
-    it('keeps the order of one sender, receiver and priority, also with two senders and over a refusal', async () => {
+    it('preserves order per sender, receiver and priority, also after a refusal', async () => {
       const { bus, idle } = makeBus();
       const got: Envelope[] = [];
       let calls = 0;
@@ -55,7 +55,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       }
     });
 
-    it('lets urgent messages pass bulk that waits', async () => {
+    it('delivers urgent messages ahead of queued bulk messages', async () => {
       const { bus, idle } = makeBus();
       for (let n = 0; n < 100; n++) bus.send(message('host:r/a', n, { priority: 3 }));
       bus.send(message('host:r/a', 1000, { priority: 0 }));
@@ -70,7 +70,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got).toHaveLength(101);
     });
 
-    it('does not call a receiver that is at work, whatever it sends meanwhile', async () => {
+    it('never calls a receiver reentrantly', async () => {
       const { bus, idle } = makeBus();
       let depth = 0;
       let deepest = 0;
@@ -122,7 +122,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got).toEqual([1, 2, 3, 4, 5]);
     });
 
-    it('says that an audience is pressured above 1,024 waiting messages, and no longer when they are taken', async () => {
+    it('signals backpressure while more than 1,024 messages wait for a receiver', async () => {
       const { bus, idle } = makeBus();
       for (let n = 0; n < 512; n++) bus.send(message('host:r/a', n));
       expect(bus.pressured('host:r/a')).toBe(false);
@@ -156,7 +156,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got).toEqual([1, 2]);
     });
 
-    it('still offers urgent messages while bulk is refused, and does not turn in vain', async () => {
+    it('delivers urgent messages while bulk is refused, without busy retries', async () => {
       const { bus, idle } = makeBus();
       const got: number[] = [];
       let refusals = 0;
@@ -179,7 +179,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(refusals).toBe(1);
     });
 
-    it('hears control and replies around a cycle of hosts that have filled each other with bulk', async () => {
+    it('delivers control messages and replies in a cycle of hosts whose bulk queues are full', async () => {
       const { bus, idle, now, undelivered } = makeBus(256);
       const hosts = ['host:r/0', 'host:r/1', 'host:r/2'];
       const replied: string[] = [];
@@ -224,7 +224,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(bulk.reduce((sum, each) => sum + each, 0)).toBeGreaterThanOrEqual(3 * sent - lost.size);
     });
 
-    it('does not deliver what expired while it waited, and tells the sender', async () => {
+    it('notifies the sender instead of delivering a message that expired in the queue', async () => {
       const { bus, idle, now, pass, undelivered } = makeBus();
       bus.send(message('host:r/a', 1, { time: now(), ttl: 1000 }));
       bus.send(message('host:r/a', 2, { time: now(), ttl: 60_000 }));
@@ -241,7 +241,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(undelivered[0]!.refusal.detail).toMatch(/^work\.event\.done\.v1 to host:r\/a expired \d+ ms ago \(ttl 1000 ms\)/);
     });
 
-    it('tells the sender of an expiry also when nobody ever attaches, or everything is refused', async () => {
+    it('notifies the sender of an expiry even if the receiver never attaches or always refuses', async () => {
       const { bus, idle, now, pass, undelivered } = makeBus();
       bus.attach('host:r/full', () => false);
       for (const audience of ['host:r/nobody', 'host:r/full', 'sk.r.q.i']) {
@@ -254,7 +254,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(reasons(undelivered)).toEqual(['11 expired', '13 expired', '8 expired']);
     });
 
-    it('delivers a message in the last millisecond of its life', async () => {
+    it('delivers a message in the last millisecond before it expires', async () => {
       const { bus, idle, now, undelivered } = makeBus();
       const got: number[] = [];
       bus.attach(
@@ -267,7 +267,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(undelivered).toEqual([]);
     });
 
-    it('hands a message back with a reason when the queue is full, and still takes control messages', async () => {
+    it('rejects a message with a reason when the queue is full, but still accepts control messages', async () => {
       const { bus, idle, undelivered } = makeBus(256);
       for (let n = 0; n < 300; n++) bus.send(message('host:r/a', n));
       await idle();
@@ -279,7 +279,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(undelivered).toHaveLength(before);
     });
 
-    it('gives a message to a group to every member at the time of sending, each once, and to no other', async () => {
+    it('delivers a group message once to exactly those who were members when it was sent', async () => {
       const { bus, idle } = makeBus();
       const got = new Map<string, number[]>();
       for (const host of ['a', 'b', 'c']) attachTo(bus, `host:r/${host}`, got);
@@ -297,7 +297,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(Object.fromEntries(got)).toEqual({ 'host:r/a': [1], 'host:r/b': [1, 2], 'host:r/c': [2] });
     });
 
-    it('keeps a member from holding up its group, and its copy until it has room', async () => {
+    it("queues a slow member's messages without blocking its group", async () => {
       const { bus, idle } = makeBus();
       const got = new Map<string, number[]>();
       let room = false;
@@ -314,7 +314,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.get('host:r/slow')).toEqual([1, 2, 3]);
     });
 
-    it('brings a topic to those who joined it or the bucket, in order for each ordering key', async () => {
+    it('delivers topic messages to the subscribers of the topic or its bucket, in order per key', async () => {
       const { bus, idle } = makeBus();
       const all: Envelope[] = [];
       const one: Envelope[] = [];
@@ -344,7 +344,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       }
     });
 
-    it('gives a message to a pool to one member that has room, in turns', async () => {
+    it('delivers pool messages round-robin to members with capacity', async () => {
       const { bus, idle } = makeBus();
       const got = new Map<string, number[]>();
       for (const host of ['a', 'b', 'c']) {
@@ -360,7 +360,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.has('host:r/c')).toBe(false);
     });
 
-    it('keeps what a member of a pool refused, and gives it to one that has room or comes later', async () => {
+    it('redelivers a message that a pool member refused to a member that has capacity or joins later', async () => {
       const { bus, idle } = makeBus();
       const got = new Map<string, number[]>();
       for (let n = 0; n < 20; n++) bus.send(message('sk.r.q.parse', n));
@@ -377,7 +377,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.get('host:r/b')!.filter((n) => n > 4)).toEqual(Array.from({ length: 15 }, (_, n) => n + 5));
     });
 
-    it('takes the room of a member for its own messages and those of its pools alike', async () => {
+    it('delivers both direct and pool messages when a full member resumes', async () => {
       const { bus, idle } = makeBus();
       const got = new Map<string, number[]>();
       let room = false;
@@ -437,7 +437,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.at(-1)).toBe(6000);
     });
 
-    it('cuts a member whose queue is full from its groups, with a reason, and nobody else', async () => {
+    it('removes only the member whose queue is full from its groups, with a reason', async () => {
       const { bus, idle, notices, undelivered, ahead = 0 } = makeBus(200);
       const sent = 300 + ahead;
       const got = new Map<string, number[]>();

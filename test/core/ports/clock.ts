@@ -12,7 +12,7 @@ export interface ClockBench {
 
 export function clockConformance(name: string, makeClock: () => ClockBench): void {
   describe(`${name} as a clock`, () => {
-    it('tells whole milliseconds that never decrease', async () => {
+    it('returns integer milliseconds that never decrease', async () => {
       const { clock, wait } = makeClock();
       let last = clock.now();
       let lastMonotonic = clock.monotonic();
@@ -27,7 +27,7 @@ export function clockConformance(name: string, makeClock: () => ClockBench): voi
       }
     });
 
-    it('never wakes before the time it was asked for', async () => {
+    it('never wakes before the requested time', async () => {
       const { clock, wait } = makeClock();
       for (let i = 0; i < 30; i++) {
         const at = clock.now() + 1 + (i % 5);
@@ -36,7 +36,7 @@ export function clockConformance(name: string, makeClock: () => ClockBench): voi
       }
     });
 
-    it('wakes later, not inside wakeAt, also for a time that has passed', async () => {
+    it('wakes asynchronously, even for a time in the past', async () => {
       const { clock, wait } = makeClock();
       let inside = true;
       const woken = new Promise<boolean>((resolve) => clock.onWake(() => resolve(inside)));
@@ -45,7 +45,7 @@ export function clockConformance(name: string, makeClock: () => ClockBench): voi
       expect(await wait(woken)).toBe(false);
     });
 
-    it('wakes once, for the last time it was asked for, and not when disarmed', async () => {
+    it('wakes once, at the most recently requested time, unless disarmed', async () => {
       const { clock, pass } = makeClock();
       const wakes: number[] = [];
       const start = clock.now();

@@ -23,9 +23,9 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
     }
   };
 
-  describe(`${name} as a directory`, () => {
+  describe(`${name} as an agent directory`, () => {
     it(
-      'has an agent in one place: who comes with an older epoch moves nothing and hears where it is',
+      "refuses a move with a stale epoch and returns the agent's current host",
       withBench(async ({ client, wait }) => {
         const [east, west] = [client(), client()];
         expect(await wait(find(east, ADA))).toBeNull();
@@ -42,7 +42,7 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
     );
 
     it(
-      'gives an epoch once, also over a time in which the agent was nowhere',
+      'never reuses an epoch, even after the agent had no host',
       withBench(async ({ client, wait }) => {
         const directory = client();
         const first = epochOf(await wait(place(directory, ADA, 0, 'east')));
@@ -55,7 +55,7 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
     );
 
     it(
-      'lets one of two that move an agent at the same time win',
+      'lets exactly one of two concurrent moves of an agent succeed',
       withBench(async ({ client, wait }) => {
         const clients = [client(), client()];
         const moves = clients.map((directory, n) => place(directory, ADA, 0, `host ${n}`));
@@ -66,7 +66,7 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
     );
 
     it(
-      'tells who follows an agent of its next place, once, and nothing of others, of its being nowhere, or once they stopped',
+      "notifies an active follower once, and only of its agent's next host",
       withBench(async ({ client, wait, settle }) => {
         const [east, west] = [client(), client()];
         const told: Placement[] = [];

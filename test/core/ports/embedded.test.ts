@@ -113,7 +113,7 @@ clockConformance('the embedded clock', () => {
   return { clock, wait, pass: (ms) => new Promise((resolve) => void callAt(now, now() + ms, resolve)) };
 });
 
-describe('with timers that the test moves', () => {
+describe('with fake timers', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }));
   afterEach(() => void vi.useRealTimers());
 
@@ -178,7 +178,7 @@ keysConformance('a seed in a file', () => {
   };
 });
 
-gateConformance('rules that grant', () => ({
+gateConformance('a list of allow rules', () => ({
   gate: ruleGate([
     { kind: 'effect', name: 'work.agent', principal: 'host:r/h/*', verdict: 'deny', reason: 'drill' },
     { kind: 'effect', name: 'work.*', principal: 'host:r/h/*', verdict: 'allow', reason: 'own-work' },

@@ -9,8 +9,8 @@ export interface GateBench {
 }
 
 export function gateConformance(name: string, makeGate: () => GateBench): void {
-  describe(`${name} as a gate`, () => {
-    it('allows what its policy allows, and says by which decision under which policy', () => {
+  describe(`${name} as a policy gate`, () => {
+    it('allows a permitted action and identifies the decision and the policy', () => {
       const { gate, allowed } = makeGate();
       const decision = gate.decide(allowed);
       expect(decision).toMatchObject({ verdict: 'allow', policy: gate.policy });
@@ -18,7 +18,7 @@ export function gateConformance(name: string, makeGate: () => GateBench): void {
       expect(readApproval(approvalText(decision))).toEqual({ id: decision.id, policy: gate.policy });
     });
 
-    it('denies everything that no rule speaks of: another kind, name or principal', () => {
+    it('denies a kind, name or principal that no rule matches', () => {
       const { gate, allowed } = makeGate();
       const others: Action[] = [
         { ...allowed, kind: allowed.kind === 'effect' ? 'message' : 'effect' },
@@ -34,13 +34,13 @@ export function gateConformance(name: string, makeGate: () => GateBench): void {
       }
     });
 
-    it('answers the same question in the same way', () => {
+    it('decides the same request deterministically', () => {
       const { gate, allowed } = makeGate();
       expect(gate.decide(allowed)).toEqual(gate.decide(allowed));
       expect(makeGate().gate.decide(allowed)).toEqual(gate.decide(allowed));
     });
 
-    it('has a policy hash that changes with nothing but its policy and fits into an approval', () => {
+    it('has a policy hash that depends only on the policy and fits into an approval', () => {
       const { gate } = makeGate();
       expect(gate.policy).toMatch(/^[^\s@]{8,}$/);
       expect(makeGate().gate.policy).toBe(gate.policy);

@@ -18,7 +18,7 @@ export interface HaltBench {
 
 export function haltConformance(name: string, makeHalt: () => HaltBench): void {
   describe(`${name} as the halt record`, () => {
-    it('is empty at first, and permits', async () => {
+    it('starts empty and permits work', async () => {
       const bench = makeHalt();
       const halt = bench.halt();
       expect(await bench.wait(read(halt))).toEqual([]);
@@ -26,7 +26,7 @@ export function haltConformance(name: string, makeHalt: () => HaltBench): void {
       bench.dispose?.();
     });
 
-    it('gives everybody who reads it all that was appended, in that order', async () => {
+    it('returns all appended records in order to every reader', async () => {
       const bench = makeHalt();
       const halt = bench.halt();
       await bench.wait(read(halt));
@@ -39,7 +39,7 @@ export function haltConformance(name: string, makeHalt: () => HaltBench): void {
       bench.dispose?.();
     });
 
-    it('tells who listens, also of what another one appended, and its lease knows that epoch', async () => {
+    it("notifies listeners of another client's record and updates the lease's epoch", async () => {
       const bench = makeHalt();
       const [mine, other] = [bench.halt(), bench.halt()];
       await bench.wait(read(mine));
@@ -54,7 +54,7 @@ export function haltConformance(name: string, makeHalt: () => HaltBench): void {
       bench.dispose?.();
     });
 
-    it('answers an append after it has returned, when it is durable', async () => {
+    it('acknowledges an append asynchronously, once it is durable', async () => {
       const bench = makeHalt();
       const halt = bench.halt();
       await bench.wait(read(halt));

@@ -165,7 +165,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
       });
     });
 
-    it('misses and repeats nothing across pages, restarts and ages', async () => {
+    it('pages without gaps or duplicates across restarts and archived history', async () => {
       const correlation = idOf('all');
       for (const n of range(0, 12)) {
         await work(n * 2, n * 2 + 2, { correlation });
@@ -192,7 +192,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
       expect(await check([1_000_000])).toEqual([expect.stringContaining('entry 1000000')]);
     });
 
-    it('plans a pruning without changing anything, and after its commit has lost only what was older', async () => {
+    it('plans a pruning without side effects, and removes only older history on commit', async () => {
       await work(0, 5);
       await age();
       await work(5, 10);

@@ -32,7 +32,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       );
     const close = (store: Store): Promise<void> => bench.wait(new Promise((resolve) => store.close(resolve)));
 
-    it('gives back inputs in order with what they wrote, by commit, and each life with the records it was opened with', async () => {
+    it("returns each incarnation's initial records and its commits with their inputs and writes in order", async () => {
       const first = bench.store();
       const { incarnation } = await open(first);
       first.record(timer(1), 'full');
@@ -65,7 +65,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       ]);
     });
 
-    it('gives back the results of activities as they were, long ones too', async () => {
+    it('returns activity results unchanged, including large ones', async () => {
       const result = (value: unknown): JournalInput => ({
         ...timer(1),
         input: { kind: 'activity', key: 'a', fence: 1, attempt: 1, outcome: { status: 'done', value } },
@@ -79,7 +79,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       expect((await bench.lives()).at(-1)).toMatchObject({ commits: [{ inputs }], gaps: [] });
     });
 
-    it('drops what waits for a commit when its host dies', async () => {
+    it('drops uncommitted inputs when its host crashes', async () => {
       const store = bench.store();
       const { incarnation } = await open(store);
       await commit(store, 1, 1);
@@ -95,7 +95,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       expect((await bench.lives()).at(-1)!.commits[0]!.inputs).toEqual([]);
     });
 
-    it('names inputs that a contract keeps out of it', async () => {
+    it('reports inputs that a contract excludes from journaling as gaps', async () => {
       const store = bench.store();
       await open(store);
       store.record(timer(1), 'none');

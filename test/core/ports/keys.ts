@@ -30,7 +30,7 @@ const AGENT = 'agent:test/ada';
 const BYTES = utf8('what is said');
 
 export function keysConformance(name: string, makeBench: () => KeysBench): void {
-  describe(`${name} as keys`, () => {
+  describe(`${name} as signing keys`, () => {
     const withBench = (body: (bench: KeysBench) => void) => (): void => {
       const bench = makeBench();
       try {
@@ -43,13 +43,13 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
       const record = admitMember({ member, from: T0, until: T0 + KEY_LIFE_MAX, key: keys.signer(member, T0) }, authority);
       expect(ring.apply(record, T0)).toBe(null);
     };
-    const said = (keys: Keys, by: Keys, member: string, now: number, at = now): string | null => {
+    const signAndVerify = (keys: Keys, by: Keys, member: string, now: number, at = now): string | null => {
       const signer = by.signer(member, now);
       return keys.verify(signer.id, 'message', BYTES, signer.sign('message', BYTES), at)?.reason ?? null;
     };
 
     it(
-      'are the same after a crash, and others for every host and agent',
+      'are stable across a crash and distinct for every host and agent',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
         const ids = [keys.signer(keys.host, T0), keys.signer(AGENT, T0), other.signer(other.host, T0), other.signer(AGENT, T0)];
@@ -62,13 +62,13 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
     );
 
     it(
-      'are believed by others once an authority admitted them, in the meaning that they signed',
+      'produce signatures that verify only after admission and only for the signed purpose and data',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
-        expect(said(other, keys, keys.host, T0)).toBe('bad-signature');
+        expect(signAndVerify(other, keys, keys.host, T0)).toBe('bad-signature');
         admit(bench, keys, keys.host);
         admit(bench, keys, AGENT);
-        expect([said(other, keys, keys.host, T0), said(other, keys, AGENT, T0)]).toEqual([null, null]);
+        expect([signAndVerify(other, keys, keys.host, T0), signAndVerify(other, keys, AGENT, T0)]).toEqual([null, null]);
         const signer = keys.signer(AGENT, T0);
         const signature = signer.sign('message', BYTES);
         expect(other.verify(signer.id, 'frame', BYTES, signature, T0)?.reason).toBe('bad-signature');
@@ -86,7 +86,7 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
     );
 
     it(
-      'rotate by a record in the log: announced, then current, and the old one is believed for the overlap',
+      'rotate through a logged announcement, with the old key valid during the overlap',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
         for (const member of [keys.host, AGENT]) {
@@ -116,13 +116,13 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
             undefined,
             'expired',
           ]);
-          expect(said(other, keys, member, change)).toBe(null);
+          expect(signAndVerify(other, keys, member, change)).toBe(null);
         }
       }),
     );
 
     it(
-      'sign with another key after a revocation, and after a time off that was too long; it has to be admitted',
+      'are replaced after revocation or expiry by a key that needs admission',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
         for (const [member, end] of [
@@ -137,18 +137,18 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
           }
           const next = keys.signer(member, end);
           expect(hex(next.id)).not.toBe(hex(first.id));
-          expect(said(other, keys, member, end)).toBe('bad-signature');
+          expect(signAndVerify(other, keys, member, end)).toBe('bad-signature');
           expect(keys.rotate(member, end)).toMatchObject({ ok: false, refusal: { reason: 'denied' } });
           const record = admitMember({ member, from: end, until: end + KEY_LIFE_MAX, key: next }, bench.authority);
           expect(bench.ring.apply(record, end)).toBe(null);
-          expect(said(other, keys, member, end)).toBe(null);
+          expect(signAndVerify(other, keys, member, end)).toBe(null);
           expect(hex(bench.open().signer(member, end).id)).toBe(hex(next.id));
         }
       }),
     );
 
     it(
-      'sign nothing once they were closed',
+      'sign nothing after they are closed',
       withBench((bench) => {
         const keys = bench.open();
         const signer = keys.signer(keys.host, T0);

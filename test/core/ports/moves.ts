@@ -78,7 +78,7 @@ async function until(done: () => Promise<boolean>): Promise<void> {
 const known = (host: OpenHost) => host.ask('steps', null) as ReturnType<Steps['query']> & Promise<ReturnType<Steps['query']>>;
 const steps = async (host: OpenHost): Promise<readonly number[]> => (await known(host)).steps;
 
-async function owed(host: OpenHost): Promise<number> {
+async function pendingCount(host: OpenHost): Promise<number> {
   const { peers } = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
   return peers.reduce((sum, { pending }) => sum + pending, 0);
 }
@@ -105,7 +105,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       rmSync(home, { recursive: true });
     });
 
-    it('has every message once and in order, whoever was told where it had been', async () => {
+    it('handles every message once and in order, even from senders with a stale location', async () => {
       const [a, b, c] = [await open('a'), await open('b'), await open('c')];
       await a.adopt(AGENT);
       for (const [from, to, n] of [
@@ -119,7 +119,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
         await c.say(Tell, { from: n + 100, count: 100 });
         await moving;
       }
-      await until(async () => (await owed(c)) === 0);
+      await until(async () => (await pendingCount(c)) === 0);
       const had = await steps(b);
       expect(had.toSorted((x, y) => x - y)).toEqual(Array.from({ length: 600 }, (_, n) => n));
       for (let line = 0; line < LINES; line++) {
@@ -128,11 +128,11 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       }
       // What somebody says again under the same key was done, though it was done elsewhere.
       await c.say(Tell, { from: 0, count: 50 });
-      await until(async () => (await owed(c)) === 0);
+      await until(async () => (await pendingCount(c)) === 0);
       expect(await steps(b)).toHaveLength(600);
     });
 
-    it('is followed by a message that nobody keeps, too', async () => {
+    it('has non-durable messages forwarded to its new host too', async () => {
       const [a, b, c] = [await open('a'), await open('b'), await open('c')];
       await a.adopt(AGENT);
       await c.say(Tell, { from: 0, count: 0 });
@@ -142,7 +142,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       await until(async () => (await known(b)).pings === 1);
     });
 
-    it('is not taken from a host that lives, and is let go by one that comes back when others have it', async () => {
+    it('cannot be adopted from a live host, and is released by a restarted host that has lost it', async () => {
       const [a, b] = [await open('a'), await open('b')];
       await a.adopt(AGENT);
       await expect(b.adopt(AGENT)).rejects.toThrow(/is owned by .* call release\(\) there/);

@@ -24,9 +24,9 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
   const keys = async (bench: QueryBench, request: Partial<QueryRequest>): Promise<string[]> =>
     (await bench.wait(find(bench.query, { ...ALL, ...request }))).records.map(({ key }) => key);
 
-  describe(`${name} as a query`, () => {
+  describe(`${name} as a query index`, () => {
     it(
-      'finds the records that hold all the words, whatever their case and place, and no operators in them',
+      'finds records that contain all search words, ignoring case, position and operator syntax',
       withBench(async (bench) => {
         bench.query.apply(
           [
@@ -46,7 +46,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'filters by fields: numbers as numbers, texts by code points, no kind taken for another',
+      'compares number fields numerically and text fields by code point, without type coercion',
       withBench(async (bench) => {
         bench.query.apply(
           [
@@ -70,7 +70,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'answers in pages that a cursor joins, with nothing missed or told twice',
+      'pages with a cursor, without gaps or duplicates',
       withBench(async (bench) => {
         bench.query.apply(
           Array.from({ length: 95 }, (_, n) => write(`k${String(n).padStart(3, '0')}`, { n })),
@@ -91,7 +91,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'knows the last committed value of each record of the asked table, and nothing from before a reload',
+      'returns the last committed value of each record in the table, and nothing from before a reload',
       withBench(async (bench) => {
         const { query, wait } = bench;
         query.apply([write('a', { w: 'old' }), write('b', { w: 'old' }), { ...write('a', { w: 'old' }), room: 'work' }], true);
@@ -107,7 +107,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'finds the best first when one word is enough, and no record by a place or a mark',
+      'ranks the best match first, and finds nothing for place or mark filters that no record has',
       withBench(async (bench) => {
         const texts = { a: 'geese', b: 'geese in formation', c: 'a hedgehog' };
         bench.query.apply(
@@ -125,7 +125,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'refuses what it would have to guess about',
+      'refuses an invalid limit, an invalid field name and too many filters',
       withBench(async ({ query, wait }) => {
         const filter = { field: 'a"b', is: 'equal', value: 1 } as const;
         query.apply([write('a', { n: 1 })], true);
@@ -138,7 +138,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'agrees with the plain meaning on any records and questions',
+      'agrees with a reference implementation on random records and queries',
       withBench(async ({ query, wait }) => {
         const word = fc.constantFrom('goose', 'Geese', 'gander', 'g', 'größe', 'ΛΑΜΔΑ', 'x1');
         const value = fc.record({

@@ -87,7 +87,7 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
       expect(await keysOf({ table: 'step', prefix: '', after: '', limit: 1 })).toEqual(['K']);
     });
 
-    it('answers later, and with an error once it is closed', async () => {
+    it('answers asynchronously, with an error once it is closed', async () => {
       let isAnswered = false;
       const answered = new Promise((resolve) => store.readRecords([], () => resolve((isAnswered = true))));
       expect(isAnswered).toBe(false);

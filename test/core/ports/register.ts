@@ -22,9 +22,9 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
     }
   };
 
-  describe(`${name} as a register`, () => {
+  describe(`${name} as a compare-and-swap register`, () => {
     it(
-      'writes only where nobody was first, and says what is there instead',
+      'refuses a conflicting write and returns the current value',
       withBench(async ({ client, wait }) => {
         const [a, b] = [client(), client()];
         const first = await wait(swap(a, 'lead', 0, 'a'));
@@ -41,7 +41,7 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
     );
 
     it(
-      'never gives a revision twice, also not over a delete or to another key',
+      'never reuses a revision, even after a delete or for another key',
       withBench(async ({ client, wait }) => {
         const register = client();
         const seen: number[] = [];
@@ -60,7 +60,7 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
     );
 
     it(
-      'answers after the call has returned, in any number of calls at once, of which one wins',
+      'answers concurrent writes asynchronously, with exactly one winner',
       withBench(async ({ client, wait }) => {
         const clients = [client(), client(), client()];
         let returned = false;
@@ -78,7 +78,7 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
     );
 
     it(
-      'keeps any text, up to its bounds',
+      'stores any text up to its size limits',
       withBench(async ({ client, wait }) => {
         const register = client();
         for (const [key, value] of [
@@ -97,7 +97,7 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
     );
 
     it(
-      'tells a watcher what is there and what changes, by anybody, in order, and nothing once it stopped',
+      'sends a watcher the current values and then all changes in order, until it unsubscribes',
       withBench(async ({ client, wait, settle }) => {
         const [a, b] = [client(), client()];
         await wait(swap(a, 'halt/x', 0, 'before'));

@@ -15,7 +15,7 @@ import { type RegisterBench, registerConformance } from './register.ts';
 
 const LOOK_MS = 50; // how often the embedded register looks for changes of other processes
 
-describe('with timers that the test moves', () => {
+describe('with fake timers', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }));
   afterEach(() => void vi.useRealTimers());
 

@@ -59,7 +59,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(opened.incarnation).toBeGreaterThanOrEqual(1);
     });
 
-    it('gives back exactly what was acknowledged: the last value of each key, without the deleted ones', async () => {
+    it('returns the last acknowledged value of each key that was not deleted', async () => {
       const store = bench.store();
       await open(store);
       await commit(store, { sequence: 1, writes: [put('a', 1), put('b', 1), put('c', 1)], entries: [] });
@@ -71,7 +71,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       ]);
     });
 
-    it('opens once more while it is open, with what was committed', async () => {
+    it('returns the committed records when it is reopened without being closed', async () => {
       const store = bench.store();
       const { incarnation } = await open(store);
       await commit(store, { sequence: 1, writes: [put('a', 1)], entries: [] });
@@ -89,7 +89,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect((await reopened(store)).records).toMatchObject([{ key: 'a', version: 7 }]);
     });
 
-    it('returns records sorted by room, table and key in code units, with any text as key', async () => {
+    it('returns records sorted by actor, table and key in code units, with any text as key', async () => {
       const keys = [
         '',
         'B',
@@ -122,7 +122,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect((await reopened(store)).records[0]!.value).toBe(value);
     });
 
-    it('acknowledges in the order of sequence, once each, and never while commit is still running', async () => {
+    it('acknowledges each commit once, in sequence order and asynchronously', async () => {
       const store = bench.store();
       await open(store);
       const acknowledged: number[] = [];
@@ -143,7 +143,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(acknowledged).toEqual(Array.from({ length: 1500 }, (_, i) => i + 1));
     });
 
-    it('takes commits from inside an acknowledgement', async () => {
+    it('accepts a commit from inside an acknowledgement callback', async () => {
       const store = bench.store();
       await open(store);
       const last = new Promise<number>((resolve) => {
@@ -156,7 +156,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(await bench.wait(last)).toBe(20);
     });
 
-    it('finishes what was handed in before it closes', async () => {
+    it('finishes pending commits before it closes', async () => {
       const store = bench.store();
       await open(store);
       let acknowledged = 0;
@@ -167,9 +167,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(acknowledged).toBe(700);
     });
 
-    it('keeps writes and ledger entries of a commit together when its process dies, and everything acknowledged', async ({
-      annotate,
-    }) => {
+    it('keeps commits atomic and acknowledged commits durable when its process dies', async ({ annotate }) => {
       await annotate('opens a store six times; each opening starts a thread');
       for (let round = 0; round < 3; round++) {
         const store = bench.store();
@@ -197,7 +195,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       }
     });
 
-    it('keeps everything acknowledged through the worst that it says it survives', async () => {
+    it('keeps acknowledged commits through the worst failure that it claims to survive', async () => {
       if (bench.worst === null) return;
       const store = bench.store();
       await open(store);
@@ -211,9 +209,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await close(next);
     });
 
-    it('never hands out an incarnation twice, also after a crash during open and after a crash before the first commit', async ({
-      annotate,
-    }) => {
+    it('never reuses an incarnation number, even after a crash during open or before the first commit', async ({ annotate }) => {
       await annotate('opens a store nine times; each opening starts a thread');
       const seen: number[] = [];
       for (let round = 0; round < 3; round++) {
@@ -232,7 +228,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(seen).toEqual([...new Set(seen)].toSorted((a, b) => a - b));
     });
 
-    it('refuses a second holder, and the first one goes on', async () => {
+    it('refuses a second owner without disturbing the first', async () => {
       const store = bench.store();
       const { incarnation } = await open(store);
       await expect(open(bench.store())).rejects.toMatchObject({ code: 'busy' });
@@ -264,7 +260,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await close(store);
     });
 
-    it('keeps its ledger as a Merkle log, over commits and over a reopen, and every entry can be proven', async () => {
+    it('keeps a Merkle ledger with an inclusion proof for every entry, across commits and a reopen', async () => {
       const first = bench.store();
       await open(first);
       await commit(first, { sequence: 1, writes: [], entries: [entry(1), entry(2)] });
@@ -297,7 +293,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       expect(hex(entries[3]!.header.subarray(40, 72))).toBe(entry(4).id + entry(1).id);
     });
 
-    it('erases the bodies that an erasure names, with it, and the log stays the same', async () => {
+    it("erases the named entry bodies in the erasure's commit, without changing the Merkle log", async () => {
       const store = bench.store();
       await open(store);
       await commit(store, { sequence: 1, writes: [], entries: [entry(1), entry(2), entry(3)] });
@@ -310,7 +306,7 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await close(store);
     });
 
-    it('reads any stretch of the ledger, and nothing beyond its end', async () => {
+    it('reads any range of the ledger up to its end', async () => {
       const store = bench.store();
       await open(store);
       await commit(store, { sequence: 1, writes: [], entries: Array.from({ length: 30 }, (_, i) => entry(i + 1)) });

@@ -5,7 +5,7 @@ import { scaled, SEED } from '../../seeds.ts';
 const MUTANTS = Number(process.env.SKEIN_CHAOS_FRAMES ?? scaled(10_000, 1_000_000));
 
 describe(`${MUTANTS} mutated frames (SKEIN_CHAOS_SEED=${SEED})`, () => {
-  it('crash nothing, and none is accepted under a wrong tag', () => {
+  it('cause no crash and are never accepted with an invalid authentication tag', () => {
     const storm = hostileStorm(SEED, MUTANTS, 100);
     expect(storm).toMatchObject({ acceptedStale: 0, unsayable: 0 });
     // A storm that never gets behind the tag, or never into a message, proves nothing.
@@ -14,7 +14,7 @@ describe(`${MUTANTS} mutated frames (SKEIN_CHAOS_SEED=${SEED})`, () => {
     expect(storm.readMessages).toBeGreaterThan(MUTANTS / 20);
   });
 
-  it('are noticed where a host does not look at tags', () => {
+  it('are caught being accepted when a host skips the authentication check', () => {
     expect(hostileStorm('frames', 1000, 100, () => null).acceptedStale).toBeGreaterThan(10);
   });
 });

@@ -28,7 +28,7 @@ interface Group {
 }
 
 describe('contract checking', () => {
-  it.skipIf(!present)('agrees with SKEIN_VECTORS/json-schema (1,299 cases) but where it is narrower on purpose', () => {
+  it.skipIf(!present)('agrees with SKEIN_VECTORS/json-schema (1,299 cases) except where it is deliberately stricter', () => {
     const differing: Record<string, number> = {};
     let agreeing = 0;
     for (const file of readdirSync(directory).filter((name) => name.endsWith('.json'))) {

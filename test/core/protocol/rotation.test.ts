@@ -207,10 +207,8 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
   return { seen, wrong: [...new Set(wrong)].slice(0, 5) };
 }
 
-describe('rotation under load', () => {
-  it('loses nothing, refuses nothing that is right and lets in nothing that is wrong, over 75 days of three hosts', async ({
-    annotate,
-  }) => {
+describe('key rotation under load', () => {
+  it('accepts every valid message and no invalid one over 75 simulated days on three hosts', async ({ annotate }) => {
     await annotate('7,000 frames, four forgeries with each, 3,000 handshakes');
     const { seen, wrong } = run({ crypto: simCrypto, hosts: 3, days: 75, step: 160 * MINUTE, revokedAt: T0 + 50 * DAY + 1 });
     expect(wrong).toEqual([]);
@@ -219,7 +217,7 @@ describe('rotation under load', () => {
     expect(seen.accepted).toBeGreaterThan(seen.sent * 0.7);
   });
 
-  it('does the same with real primitives', async () => {
+  it('accepts every valid message and no invalid one with real cryptography', async () => {
     const { crypto } = await openCrypto();
     const { seen, wrong } = run({ crypto, hosts: 3, days: 32, step: 12 * 60 * MINUTE, revokedAt: T0 + 31 * DAY + 1 });
     expect(wrong).toEqual([]);

@@ -35,7 +35,7 @@ describe.each([
     expect(() => Mail.parse({ to: 'a', n: 3 })).toThrow(/^app\.event\.mail\.v1 violates its contract: \/n: /);
   });
 
-  it('applies defaults in parse, and does not take a value without them for complete', () => {
+  it('applies defaults in parse, while validation rejects a value that lacks them', () => {
     const given = Object.freeze({ to: 'a', n: 2 });
     expect(Mail.parse(given)).toEqual({ to: 'a', n: 2, tag: 'new' });
     expect(Mail.explain(given)).toEqual(['/tag: the schema would fill in or change this value']);
@@ -65,7 +65,7 @@ describe('a Standard Schema', () => {
     expect(defineContract('a', z.strictObject({ a: z.number() })).check(given)).toBe(false);
   });
 
-  it('may normalize a value, but not turn it into one that it would change again', () => {
+  it('may normalize a value only with an idempotent transform', () => {
     expect(defineContract('a', z.string().trim().toLowerCase()).parse(' Ann ')).toBe('ann');
     const doubling = z3.number().transform((n) => n * 2);
     expect(() => defineContract('a', doubling).parse(1)).toThrow('move the transform to the handler');

@@ -17,8 +17,8 @@ const partsOf = (schema: object): Part[] => {
   return [{ schema: of.root, of }];
 };
 
-describe('verdicts on random schemas', () => {
-  it('never contradict a document, random or at a border, read strictly or through projection', () => {
+describe('compatibility verdicts on random schemas', () => {
+  it('agree with the validation of random and boundary documents, read strictly or with projection', () => {
     const random = seededRandom('evolution/property');
     const counts = { yes: 0, no: 0, unsure: 0 };
     for (let i = 0; i < PAIRS; i++) {
@@ -38,10 +38,10 @@ describe('verdicts on random schemas', () => {
         documents.push(...new Samples(new Effort(10_000), FEW).documents(partsOf(from), partsOf(to)));
         for (const document of documents) {
           if (!writes.Check(document)) continue;
-          const said = (): string => JSON.stringify({ from, to, document });
-          if (plain.answer === 'yes' && !reads.Check(document)) expect.fail(said());
+          const describeCase = (): string => JSON.stringify({ from, to, document });
+          if (plain.answer === 'yes' && !reads.Check(document)) expect.fail(describeCase());
           if (read.answer === 'yes' && !reads.Check(document) && !reads.Check(projector.project(document).value))
-            expect.fail(said());
+            expect.fail(describeCase());
         }
       }
     }

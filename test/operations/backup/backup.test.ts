@@ -13,7 +13,7 @@ import { CALCULATOR, fleetOf, git, repository, temporary } from '../../features/
 
 const onStep = (): void => {};
 
-async function kept(
+async function takeBackup(
   top: string,
   passphrase: string | null = null,
   meanwhile: (step: string) => void = onStep,
@@ -23,11 +23,11 @@ async function kept(
   return written.value;
 }
 
-const back = (top: string, file: string, over: { replace?: boolean; passphrase?: string } = {}) =>
+const tryRestore = (top: string, file: string, over: { replace?: boolean; passphrase?: string } = {}) =>
   restore(top, { file, replace: over.replace ?? false, passphrase: over.passphrase ?? null, onStep });
 
-async function restored(...args: Parameters<typeof back>): Promise<RestoreReport> {
-  const done = await back(...args);
+async function restored(...args: Parameters<typeof tryRestore>): Promise<RestoreReport> {
+  const done = await tryRestore(...args);
   if (!done.ok) throw new Error(`${done.problem.what} ${done.problem.details.join()}`);
   return done.value;
 }
@@ -43,24 +43,24 @@ const incarnationOf = (store: string): number => {
 
 const HOST = 'a'.repeat(12);
 
-function lay(top: string, path: string, text: string): void {
+function writeStateFile(top: string, path: string, text: string): void {
   mkdirSync(dirname(join(top, '.skein', path)), { recursive: true });
   writeFileSync(join(top, '.skein', path), text);
 }
 
 describe('a backup', () => {
-  it('brings a ledger to another place, where its host goes on as the original never will', async ({ annotate }) => {
+  it('restores a ledger elsewhere with an incarnation number that the original host cannot reach', async ({ annotate }) => {
     await annotate('opens stores four times, and calls git some forty times');
     const top = repository('backup', CALCULATOR);
     const host = 'a'.repeat(12);
     const path = join('.skein', 'hosts', host, 'store.db');
     const wish = { realm: 'r', host, witness: { path: join(top, '.skein', 'witness', 'seen.db'), name: `host/r/${host}` } };
     await commitOnce({ ...wish, path: join(top, path) }, [], { said: 'once' });
-    const report = await kept(top);
+    const report = await takeBackup(top);
     expect(report).toMatchObject({ ledgers: [{ name: `host/r/${host}`, sound: true, entries: 1 }], keys: null, left: [] });
     const copy = repository('copy', {});
     await restored(copy, report.file);
-    expect((await kept(copy)).left, 'a restore leaves nothing of its own').toEqual([]);
+    expect((await takeBackup(copy)).left, 'a restore leaves nothing of its own').toEqual([]);
     expect(await (await fleetOf(copy)).verifyAll(null)).toMatchObject({
       ok: true,
       value: { sound: true, ledgers: [{ entries: 1, witnessed: 1 }] },
@@ -73,19 +73,19 @@ describe('a backup', () => {
 
   it("saves both a run's branch and its other refs when it replaces them", async () => {
     const top = repository('backup', CALCULATOR);
-    lay(top, 'removed-runs/1', '');
+    writeStateFile(top, 'removed-runs/1', '');
     const moveRefs = () => {
       git(top, 'commit', '-q', '--allow-empty', '-m', 'Work');
       for (const ref of ['refs/heads/skein/4', 'refs/skein/4/task']) git(top, 'update-ref', ref, 'HEAD');
     };
     moveRefs();
-    const { file } = await kept(top);
+    const { file } = await takeBackup(top);
     moveRefs();
     await restored(top, file, { replace: true });
     expect(git(top, 'for-each-ref', '--points-at=HEAD', '--format=%(refname:lstrip=4)', 'refs/skein')).toBe('4\nrefs/4/task');
   });
 
-  it('leaves out private keys, sockets and members, and what is halted stays halted', async ({ annotate }) => {
+  it('omits private keys, sockets and members, but preserves halts', async ({ annotate }) => {
     await annotate('two backups, three restores');
     const top = repository('backup-keys', CALCULATOR);
     const fleet = await fleetOf(top);
@@ -103,7 +103,7 @@ describe('a backup', () => {
       await new Promise((resolve) => register.swap(key, 0, value, resolve));
     register.close();
     const seed = readFileSync(join(home, 'operator.seed'));
-    const [open, sealed] = [await kept(top), await kept(top, 'a long text')];
+    const [open, sealed] = [await takeBackup(top), await takeBackup(top, 'a long text')];
     for (const { file } of [open, sealed]) expect(readFileSync(file).includes(seed.subarray(4, 36))).toBe(false);
 
     const copy = repository('copy', {});
@@ -119,20 +119,23 @@ describe('a backup', () => {
     expect(await (await fleetOf(copy)).resumeHalt('halt/1', 'seen', null)).toMatchObject({ ok: true });
 
     const moved = repository('moved', {});
-    expect(await back(moved, sealed.file, { passphrase: 'another' })).toMatchObject({ ok: false, problem: { kind: 'missing' } });
+    expect(await tryRestore(moved, sealed.file, { passphrase: 'another' })).toMatchObject({
+      ok: false,
+      problem: { kind: 'missing' },
+    });
     expect(existsSync(join(moved, '.skein'))).toBe(false);
     expect((await restored(moved, sealed.file, { passphrase: 'a long text' })).keys).toBe('taken over');
     expect(readFileSync(join(moved, '.skein', 'operator.seed')).equals(seed)).toBe(true);
   });
 
-  it('replaces nothing unless told, and then keeps what was there', async () => {
+  it('replaces existing state only on request, and keeps a copy of it', async () => {
     const top = repository('backup-there', CALCULATOR);
     const fleet = await fleetOf(top);
     await fleet.halt({ scope: 'venue/x', level: 'HALTED', reason: 'first', key: null });
-    const { file } = await kept(top);
+    const { file } = await takeBackup(top);
     await fleet.halt({ scope: 'venue/y', level: 'HALTED', reason: 'newer', key: null });
     cpSync(join(top, '.skein'), join(top, 'copy'), { recursive: true });
-    expect(await back(top, file)).toMatchObject({ ok: false, problem: { kind: 'refused' } });
+    expect(await tryRestore(top, file)).toMatchObject({ ok: false, problem: { kind: 'refused' } });
     expect((await fleet.halts()).ok && readdirSync(top).includes('.skein.restore')).toBe(false);
     const { before } = await restored(top, file, { replace: true });
     expect(readFileSync(join(before!, 'halt.db')).length).toBeGreaterThan(0);
@@ -141,17 +144,17 @@ describe('a backup', () => {
 
   it('can be restored though a host was killed before its store had tables', async () => {
     const top = repository('backup-unopened', {});
-    lay(top, `hosts/${HOST}/store.db`, '');
-    expect(await restored(repository('copy', {}), (await kept(top)).file)).toMatchObject({ ledgers: [], left: [] });
+    writeStateFile(top, `hosts/${HOST}/store.db`, '');
+    expect(await restored(repository('copy', {}), (await takeBackup(top)).file)).toMatchObject({ ledgers: [], left: [] });
   });
 
-  it('has the outputs that came while it was written, of which its ledgers may speak', async () => {
+  it('includes blobs that were stored while it was being written', async () => {
     const top = repository('backup-outputs', {});
     await commitOnce({ realm: 'r', host: HOST, path: join(top, '.skein/runs/1/store.db') }, [], {});
-    lay(top, 'memory/host', 'earlier in the file');
+    writeStateFile(top, 'memory/host', 'earlier in the file');
     const blob = `runs/1/blobs/ab/${'c'.repeat(62)}`;
-    const { file } = await kept(top, null, (step) => {
-      if (step === 'memory/host') lay(top, blob, 'a patch');
+    const { file } = await takeBackup(top, null, (step) => {
+      if (step === 'memory/host') writeStateFile(top, blob, 'a patch');
     });
     const copy = repository('copy', {});
     await restored(copy, file);
@@ -164,11 +167,11 @@ describe('a backup', () => {
     await commitOnce(wish, [], {});
     const witness = { path: join(top, '.skein/witness/seen.db'), name: 'host/r/young' };
     const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
-    const { ledgers } = await kept(top, null, () => host.submitToWitness()).finally(() => host.close());
+    const { ledgers } = await takeBackup(top, null, () => host.submitToWitness()).finally(() => host.close());
     expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
   });
 
-  it('has the keys of what is sealed in it, though they were renewed after its store was copied', async () => {
+  it('includes the keys for its encrypted data, even if they were rotated after the store was copied', async () => {
     const top = repository('backup-renewed', {});
     const [store, master] = [join('.skein/hosts', HOST, 'store.db'), new Uint8Array(32)];
     const keysIn = (place: string) => new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
@@ -176,7 +179,7 @@ describe('a backup', () => {
     const write = { room: 'r', table: 't', key: 'k', version: 1, value: keys.seal('a', '', 'words') };
     await commitOnce({ realm: 'r', host: HOST, path: join(top, store) }, [write], {});
     let renewals = 0;
-    const { file } = await kept(top, null, (step) => {
+    const { file } = await takeBackup(top, null, (step) => {
       if (step !== 'memory/m.keys' || renewals++ > 0) return;
       keys.rotate('a');
       const database = new DatabaseSync(join(top, store));
@@ -189,32 +192,32 @@ describe('a backup', () => {
     expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
   });
 
-  it('deletes neither work that began while it was unpacked, nor a key that was here', async () => {
+  it('keeps existing keys and work that started during its restore', async () => {
     const top = repository('backup-meanwhile', {});
-    lay(top, 'memory/host', 'kept');
-    const { file } = await kept(top);
+    writeStateFile(top, 'memory/host', 'kept');
+    const { file } = await takeBackup(top);
     const busy = repository('busy', {});
-    const begins = (): void => lay(busy, 'policy/new', 'work');
+    const startWork = (): void => writeStateFile(busy, 'policy/new', 'work');
     expect
-      .soft(await restore(busy, { file, replace: false, passphrase: null, onStep: begins }))
+      .soft(await restore(busy, { file, replace: false, passphrase: null, onStep: startWork }))
       .toMatchObject({ problem: { kind: 'refused' } });
     expect.soft(existsSync(join(busy, '.skein/policy/new'))).toBe(true);
     const joined = repository('joined', {});
-    lay(joined, 'realm.seed', 'copied by hand');
+    writeStateFile(joined, 'realm.seed', 'copied by hand');
     const { before } = await restored(joined, file);
     expect(before && readFileSync(join(before, 'realm.seed'), 'utf8')).toBe('copied by hand');
   });
 
-  it('deletes nothing that came before its restore could be finished', async () => {
+  it('keeps data that was written before an interrupted restore is finished', async () => {
     const top = repository('backup-unfinished', {});
-    lay(top, 'memory/host', 'kept');
+    writeStateFile(top, 'memory/host', 'kept');
     git(top, 'update-ref', 'refs/skein/x', 'HEAD');
     const copy = repository('copy', {});
-    lay(copy, '../.git/refs/skein/x.lock', '');
-    expect(await back(copy, (await kept(top)).file)).toMatchObject({
+    writeStateFile(copy, '../.git/refs/skein/x.lock', '');
+    expect(await tryRestore(copy, (await takeBackup(top)).file)).toMatchObject({
       problem: { what: expect.stringContaining('a restore is incomplete') },
     });
-    lay(copy, 'policy/new', 'work');
+    writeStateFile(copy, 'policy/new', 'work');
     rmSync(join(copy, '.git/refs/skein/x.lock'));
     await fleetOf(copy);
     expect(readdirSync(copy).filter((name) => existsSync(join(copy, name, 'policy/new')))).toEqual([
@@ -222,14 +225,14 @@ describe('a backup', () => {
     ]);
   });
 
-  it('is a file that is there', async () => {
+  it('cannot be restored from a missing file or a directory', async () => {
     const top = repository('absent', {});
     for (const file of [join(top, 'absent'), top])
-      expect(await back(top, file)).toMatchObject({ ok: false, problem: { what: `file ${file} does not exist` } });
+      expect(await tryRestore(top, file)).toMatchObject({ ok: false, problem: { what: `file ${file} does not exist` } });
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
-  it('of a stranger changes nothing: no file of its own choice, no branch of the person, no ledger that it does not name', async () => {
+  it("from an untrusted source cannot write arbitrary files, the user's branches or unlisted ledgers", async () => {
     const says = { schema: 'skein.backup.v1', at: '', repository: '', ledgers: [], refs: {}, keys: null, left: [] };
     const head = 'a'.repeat(40);
     const hostile: readonly (readonly [RegExp, string, object])[] = [
@@ -259,7 +262,7 @@ describe('a backup', () => {
       // oxlint-disable-next-line no-await-in-loop
       await archive.finish(manifest);
       // oxlint-disable-next-line no-await-in-loop
-      const answer = await back(top, file);
+      const answer = await tryRestore(top, file);
       expect(answer.ok ? 'restored' : answer.problem.what).toMatch(why);
     }
     // It would change what is written later, when nobody looks.
@@ -271,9 +274,11 @@ describe('a backup', () => {
     const trap = await ArchiveWriter.open(`${path}.kept`);
     await trap.add('register.db', path);
     await trap.finish(says);
-    expect(await back(top, `${path}.kept`)).toMatchObject({ problem: { what: expect.stringContaining('triggers or views') } });
+    expect(await tryRestore(top, `${path}.kept`)).toMatchObject({
+      problem: { what: expect.stringContaining('triggers or views') },
+    });
     writeFileSync(join(top, 'empty'), '');
-    expect(await back(top, join(top, 'empty'))).toMatchObject({
+    expect(await tryRestore(top, join(top, 'empty'))).toMatchObject({
       ok: false,
       problem: { what: expect.stringContaining('is not a backup') },
     });

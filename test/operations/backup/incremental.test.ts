@@ -105,7 +105,7 @@ it('restores to every backup of a chain, also after VACUUM, pruning, a restore a
   expect(await work(await restored(chain.files.at(-1), '--keys'), 1)).toBe(last + 1);
 }, 300_000);
 
-it('restores a store that has moved to a cluster, with its mark', async () => {
+it('restores a store with the marker that says it has moved to a cluster', async () => {
   const [place, chain] = [newPlace(), newChain()];
   await work(place, 1);
   markMoved(storeOf(place), "it has moved; use 'skein up --store'");
@@ -115,7 +115,7 @@ it('restores a store that has moved to a cluster, with its mark', async () => {
   for (const file of [whole, ...chain.files]) expect(isMoved(storeOf(await restored(file)))).toBe(true);
 }, 120_000);
 
-it('refuses a missing, swapped or damaged link by name, and changes nothing', async () => {
+it('refuses a chain with a missing, swapped or damaged backup, naming it and changing nothing', async () => {
   const [place, chain] = [newPlace(), newChain()];
   for (const _ of [0, 1, 2]) await work(place, 1).then(() => chain.add(place));
   const [first, middle, last] = chain.files;
@@ -179,7 +179,7 @@ it('restores old history that was damaged between two backups, and says so', asy
     });
 }, 300_000);
 
-it('warns that erased users are back if the state that knew the erasures is not the one replaced', async () => {
+it('warns that erased users return if the restore target has no record of their erasure', async () => {
   const [place, copy, file] = [newPlace(), newPlace(), join(newHome(), 'backup')];
   await work(place, 1);
   await cli(place, 'backup', file);
@@ -327,7 +327,7 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
   }
 }, 300_000);
 
-it('chooses parts so that 10,000 of them hold more than the state', () => {
+it('chooses an upload part size that fits the state into 10,000 parts', () => {
   for (const gibibytes of [0, 1, 157, 1000, 5000]) {
     const bytes = partBytes(gibibytes * 2 ** 30);
     expect([bytes * 10_000 > 2 * gibibytes * 2 ** 30, bytes >= 5 * 2 ** 20, bytes <= 5 * 2 ** 30]).toEqual([true, true, true]);

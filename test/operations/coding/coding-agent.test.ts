@@ -18,7 +18,7 @@ const TASK = { task: 't1', title: 'Add a word (needs: nothing)', text: 'USE alph
 const spent = async (app) => (await app.status()).budget.total.usd;
 const runsOf = async (top, options) => (await openRuns(top, options)).value;
 
-it('holds a conversation, merges and pushes, explains both sides, and forgets without a trace', async () => {
+it('takes a task through conversation, merge, push, explanation and complete erasure', async () => {
   const { top, at, origin, starts, push } = scene();
   writeFileSync(join(top, 'value'), 'uncommitted\n');
   const snapshot = () => [git(top, 'for-each-ref'), git(top, 'status', '--porcelain', '--branch')];
@@ -125,7 +125,7 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
 });
 
-it('gives a task that starts again the decisions of its lost runs, as fact only if their commit is in its branch', async () => {
+it('gives a restarted task the decisions of its lost runs, as facts only if their commit is on its branch', async () => {
   const { top, at } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');
   writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"\${word:-nothing}"'"}]</decisions>'`);

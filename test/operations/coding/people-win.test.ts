@@ -7,7 +7,7 @@ import { git } from '../../features/run/repositories.ts';
 import { scene, team } from './scene.ts';
 
 const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work' };
-const say = (text) => ({ reply: { text, by: 'reviewer' } });
+const withReply = (text) => ({ reply: { text, by: 'reviewer' } });
 
 async function started(yaml = '', options = {}) {
   const world = scene(yaml);
@@ -45,7 +45,7 @@ it('continues from a force push, and never pushes a removed commit again', async
   expect([adopted.description.includes('Add a word'), starts().length, head()]).toEqual([true, 1, amended]);
   expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: amended, isUnchecked: false, costUsd: 0.25 });
 
-  const second = await call(say('USE beta'));
+  const second = await call(withReply('USE beta'));
   expect(readFileSync(at('prompt'), 'utf8')).toContain('It removed "customers.csv". Do not bring back');
   // A plain push would succeed after the branch was only moved back.
   rewrite('work', `reset -q --hard ${amended}`);
@@ -56,13 +56,13 @@ it('continues from a force push, and never pushes a removed commit again', async
   expect(history().filter((commit) => [leak, second.commit].includes(commit))).toEqual([]);
 });
 
-it('does a reply again if the branch is rewritten meanwhile, and leaves a deleted branch deleted', async () => {
+it('redoes a follow-up if the branch is rewritten meanwhile, and does not recreate a deleted branch', async () => {
   const { call, rewrite, head, history, starts, origin, at } = await started();
   const first = await call();
   const whileWorking = async (text, act) => {
     const count = starts().length;
     writeFileSync(at('gate'), '');
-    const verdict = call(say(text));
+    const verdict = call(withReply(text));
     await expect.poll(() => starts().length).toBe(count + 1);
     act();
     rmSync(at('gate'));
@@ -126,14 +126,14 @@ it('notices commits that came from the base and were removed from it between two
   expect([await carried(), git(origin, 'rev-list', '--count', 'main..work'), starts().length]).toEqual([[], '3', 1]);
 });
 
-it("checks a person's commit against the base, also past an answer of the agent", async () => {
+it("checks a user's commit against the base, even after a round in which the agent only answered", async () => {
   const { call, push, starts, origin, at, head } = await started();
   await call();
   writeFileSync(
     at('agent.sh'),
     `case "$SKEIN_PROMPT" in *'now merged'*) echo 'good again' > value ;; *) echo 'It is needed.' ;; esac`,
   );
-  expect(await call(say('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
+  expect(await call(withReply('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
   const copy = push('work', 'value', 'more');
   push('main', 'other', 'a person');
   expect(await call()).toMatchObject({ state: 'landed', commit: copy });
@@ -154,7 +154,7 @@ it("checks a person's commit against the base, also past an answer of the agent"
   expect(git(origin, 'show', 'work:value')).toBe('good again');
 });
 
-it('gives a reply to a held merge to the agent, which keeps the repair that it has made', async () => {
+it('passes a reply about a held merge to the agent, keeping its earlier fix', async () => {
   const { call, push, origin, at } = await started();
   await call();
   push('work', 'extra', 'a person');
@@ -169,11 +169,11 @@ it('gives a reply to a held merge to the agent, which keeps the repair that it h
   expect(await call({ update: true })).toMatchObject({ state: 'held' });
   expect(readFileSync(at('seen'), 'utf8')).toMatch(/^bad\n/);
 
-  await call(say('Keep the extra file'));
+  await call(withReply('Keep the extra file'));
   expect(readFileSync(at('seen'), 'utf8')).toMatch(/^good again\n.*is now merged into your files.*Keep the extra file/s);
 });
 
-it('keeps an approval across an update from the base, and across nothing else', async () => {
+it('keeps an approval only across an update from the base branch', async () => {
   const { call, push, rewrite, facts, origin } = await started();
   git(origin, 'branch', 'release', 'main');
   push('main', 'first', 'a person');
@@ -210,7 +210,7 @@ it('shows a held change, discards it on request, and takes a higher limit only i
   expect(readFileSync(at('prompt'), 'utf8')).toContain('ci.log');
   expect(git(top, 'ls-files', '-o', '.skein')).not.toContain('attachments');
   writeFileSync(at('agent.sh'), `mkdir -p .github/workflows; printf 'on: push\\342\\200\\213\\n' > .github/workflows/ci.yml`);
-  const held = await call(say('Add CI'));
+  const held = await call(withReply('Add CI'));
   expect(held).toMatchObject({
     state: 'held',
     heldDiff: { text: expect.stringContaining('+on: push\\u{200b}'), omittedFiles: 0 },
@@ -219,8 +219,8 @@ it('shows a held change, discards it on request, and takes a higher limit only i
     expect(await call({ discard: { by: 'reviewer' } })).toMatchObject({ state: 'landed', commit, heldChange: null });
 
   writeFileSync(at('agent.sh'), 'echo beta >> notes');
-  expect(await call(say('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });
-  await expect(call({ ...say('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
-  const raised = await call({ ...say('Try again'), maxCostUsd: 1 });
+  expect(await call(withReply('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });
+  await expect(call({ ...withReply('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
+  const raised = await call({ ...withReply('Try again'), maxCostUsd: 1 });
   expect([raised.state, raised.commit, raised.costUsd, raised.hasPushes]).toEqual(['landed', head(), 0.75, undefined]);
 });

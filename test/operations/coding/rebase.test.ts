@@ -10,7 +10,7 @@ import { scene, team } from './scene.ts';
 
 const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work', isSupervised: true };
 const REBASE = { update: true, rebase: true };
-const say = (text) => ({ reply: { text, by: 'reviewer' } });
+const withReply = (text) => ({ reply: { text, by: 'reviewer' } });
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -38,7 +38,7 @@ function onNextPush(act) {
 
 it('keeps each commit and its approval, and squashes only what conflicts', async () => {
   const { call, push, shape, head, origin, starts, at } = await started();
-  const { commit: approved } = await call(say('USE beta'));
+  const { commit: approved } = await call(withReply('USE beta'));
   const log = () => git(origin, 'log', '--format=%an %at %B', 'main..work');
   const before = log();
   const base = push('main', 'other', 'a person');
@@ -58,7 +58,7 @@ it('keeps each commit and its approval, and squashes only what conflicts', async
     description: expect.stringContaining('Add a word'),
   });
   expect([shape(), head('work~1'), starts().length]).toEqual([[1], head('main'), 3]);
-  await call({ ...say('USE gamma'), rebase: true });
+  await call({ ...withReply('USE gamma'), rebase: true });
   expect(git(origin, 'show', 'work:notes').split('\n').toSorted()).toEqual(['alpha', 'beta', 'gamma', 'one', 'theirs']);
 });
 
@@ -90,7 +90,7 @@ it.for(['before', 'after'])('recognizes its own rebase if it is interrupted %s t
   expect([shape(), starts().length, verdict.hasPushes]).toEqual([[1], 2, undefined]);
 });
 
-it("keeps a person's commit that arrives just before the push", async () => {
+it("keeps a user's commit that arrives just before the push", async () => {
   const { call, push, head, origin } = await started();
   const base = push('main', 'other', 'a person');
   let theirs;

@@ -117,7 +117,7 @@ it('does not confirm a follow-up that weakens, deletes or breaks the reproductio
 it.each([
   ['reviewer', { state: 'landed', confirmed: true }],
   ['CI', { state: 'held', message: expect.stringContaining('still failing: empty, spaces') }],
-])('revises the reproduction in a new run only if %s is a person', { timeout: SLOW }, async (by, expected) => {
+])('revises the reproduction in a new run only if %s is human', { timeout: SLOW }, async (by, expected) => {
   const tests = testOf('blank.test.js', ['empty', '', -1], ['spaces', '  ', -1]);
   const { call, loseRun } = await started('confirmed', TESTS, FIX, FIX.replace('return 0', 'return -1') + tests, tests);
   loseRun(await call());

@@ -44,9 +44,7 @@ beforeAll(async () => {
 }, 60_000);
 
 describe('a proof of one entry', () => {
-  it('is accepted by the script in the reference, which knows neither this program nor the ledger, and any change is not', async ({
-    annotate,
-  }) => {
+  it("passes the manual's standalone verification script only if unmodified", async ({ annotate }) => {
     await annotate('starts Node ten times');
     const script = join(top, '..', 'check-proof.mjs');
     const page = readFileSync(new URL('../../../docs/reference/ledger.md', import.meta.url), 'utf8');
@@ -68,18 +66,18 @@ describe('a proof of one entry', () => {
       expect(checked(proof)).toBe(`entry ${entry} is in the log of ${proof.origin}, signed at ${entries} entries`);
       if (entry === 0 || entry === entries - 1) continue;
       for (const field of ['header', 'bodyHash', 'body', 'root', 'checkpoint'] as const)
-        expect(checked({ ...proof, [field]: bent(proof[field]!) }), field).toMatch(/^refused/m);
-      expect(checked({ ...proof, path: proof.path.map((step, i) => (i === 1 ? bent(step) : step)) })).toMatch(/^refused/m);
+        expect(checked({ ...proof, [field]: corrupt(proof[field]!) }), field).toMatch(/^refused/m);
+      expect(checked({ ...proof, path: proof.path.map((step, i) => (i === 1 ? corrupt(step) : step)) })).toMatch(/^refused/m);
       expect(checked({ ...proof, index: (proof.index + 1) % entries })).toMatch(/^refused/m);
     }
   });
 
-  it('is not given for an entry that is not there', async () => {
+  it('is refused for a nonexistent entry', async () => {
     expect(await fleet.prove('1', entries)).toMatchObject({ ok: false, problem: { kind: 'missing' } });
   });
 });
 
-describe('a receipt that lies', () => {
+describe("a mismatch between a run's records and its ledger", () => {
   const run = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'run'`;
   const tasks = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'task'`;
   it.each([
@@ -101,18 +99,18 @@ describe('a receipt that lies', () => {
     [tasks(`'{}'`), 'is damaged'],
     [`DELETE FROM record WHERE "table" = 'task'`, 'the ledger starts with 1 tasks, but the records have 0'],
     [`DELETE FROM record WHERE "table" = 'run'`, 'the run started, but the run has no record'],
-  ])('is found where a record was changed beside a sound ledger: %s', (change, words) => {
-    expect(lookedAt(`UPDATE record SET version = version`)).toMatchObject({ sound: true });
-    const { sound, findings } = lookedAt(change);
+  ])('is detected when only the record was changed: %s', (change, words) => {
+    expect(verifyChangedCopy(`UPDATE record SET version = version`)).toMatchObject({ sound: true });
+    const { sound, findings } = verifyChangedCopy(change);
     expect(sound).toBe(false);
     expect(findings.map(({ problem }) => problem)).toContain('record');
     expect(findings.map(({ detail }) => detail).join('\n')).toContain(words);
   });
 
-  it('is found also where the file says that somebody is at work on the run', async () => {
+  it('is detected even if the run is marked as live', async () => {
     const { pid, started } = readProcessIdentity(process.pid)!;
     const held = `UPDATE host SET pid = ${pid}, started = '${started}'`;
-    expect(lookedAt(held)).toMatchObject({ sound: true });
+    expect(verifyChangedCopy(held)).toMatchObject({ sound: true });
     const found = await withChanged(`${held}; ${run(`replace(value, '"landed":1', '"landed":2')`)}`, async () => [
       value(await fleet.verify('1')),
       value(await fleet.verifyAll(null)),
@@ -120,7 +118,7 @@ describe('a receipt that lies', () => {
     expect(found).toMatchObject([{ sound: false }, { sound: false }]);
   });
 
-  it('is not seen in what an older version wrote, which said less', () => {
+  it('is not reported for fields that an older version did not record', () => {
     const { records, entries: written } = readWithEntries(store);
     const view = viewFromRecords(records)!;
     const { used: _, ...older } = view.run;
@@ -143,14 +141,14 @@ describe('a receipt that lies', () => {
 });
 
 describe('a replay', () => {
-  it('comes to the same records, activities and ledger entries', async () => {
+  it('reproduces the same records, activities and ledger entries', async () => {
     const replayed = value(await fleet.replay('1'));
     expect(replayed).toMatchObject({ same: true, lives: 1, divergence: null });
     expect(replayed.inputs).toBeGreaterThan(5);
     expect(replayed.entries).toBeGreaterThan(3);
   });
 
-  it('names the first entry at which something else comes out, with what was expected and what came', async () => {
+  it('names the first diverging entry with its expected and actual values', async () => {
     const divergence = await withChanged(
       `UPDATE journal SET inputs = replace(inputs, 'Correct the typo', 'Correct teh typo') WHERE inputs LIKE '%Correct the typo%'`,
       async () => value(await fleet.replay('1')).divergence,
@@ -183,7 +181,7 @@ describe('a replay', () => {
 });
 
 describe('an explanation', () => {
-  it('goes from the message that asked for a task to the commit that landed it, in order, with who decided', async () => {
+  it('traces a task from its request to its commit, in order and with who decided', async () => {
     const { lines, left } = value(await fleet.explain('1', task));
     expect(left).toBe(0);
     expect(lines[0]).toMatchObject({ entry: null, kind: 'observed', what: expect.stringContaining('work.intent.') as unknown });
@@ -198,7 +196,7 @@ describe('an explanation', () => {
     expect(value(await fleet.explain('1', message)).lines[0]).toMatchObject({ entry: null, kind: 'observed' });
   });
 
-  it('is not given from a ledger that was changed', async () => {
+  it('is refused for a tampered ledger', async () => {
     const lie = `UPDATE segment SET bodies = CAST(replace(CAST(bodies AS TEXT), 'fixer', 'other') AS BLOB)`;
     const [message] = value(await fleet.explain('1', task)).lines;
     const id = /message (\w{32})/.exec(message!.what)![1]!;
@@ -212,7 +210,7 @@ describe('an explanation', () => {
     });
   });
 
-  it('says that nothing is called so, and what the tasks are called', async () => {
+  it('lists the existing tasks when given an unknown name', async () => {
     expect(await fleet.explain('1', 'nobody')).toMatchObject({
       ok: false,
       problem: { kind: 'missing', details: [`tasks: ${task}`] },
@@ -221,9 +219,7 @@ describe('an explanation', () => {
 });
 
 describe('a fork', () => {
-  it('is a run of its own with the state of then, which can go on; the old run stays as it was, to the byte', async ({
-    annotate,
-  }) => {
+  it('creates a resumable run from an earlier state and leaves the original unchanged', async ({ annotate }) => {
     await annotate('resumes a run with an agent and a check');
     const { lines } = value(await fleet.explain('1', task));
     const agent = lines.find(({ kind, who }) => kind === 'activity.intent' && who.includes('work.agent'))!;
@@ -249,14 +245,14 @@ describe('a fork', () => {
     [`replace(CAST(writes AS TEXT), '"spent":0', '"spent":9')`, 'micro-units spent: 9, but the ledger has 0'],
     [`replace(CAST(writes AS TEXT), 'Correct the typo', 'Delete all files')`, 'differ from the request in the ledger'],
     [`replace(CAST(writes AS TEXT), '"filesTotal":0', '"filesTotal":9')`, 'do not match their hash in the ledger'],
-  ])('is not made of a state that the ledger does not bear out: %s', async (change, words) => {
+  ])('is refused for a state that contradicts the ledger: %s', async (change, words) => {
     const sql = `UPDATE journal SET writes = CAST(${change} AS BLOB) WHERE incarnation = 1`;
     const forked = await withChanged(sql, () => fleet.fork('2', 4), join(top, '.skein/runs/2/store.db'));
     expect(forked).toMatchObject({ ok: false, problem: { kind: 'refused' } });
     expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain(words);
   });
 
-  it('is not made of records that do not follow from what the run was given, within a sitting', async () => {
+  it('is refused for records that do not follow from the journaled inputs', async () => {
     const intent = value(await fleet.explain('1', task)).lines.findLast(({ kind }) => kind === 'activity.intent')!;
     const lie = `CAST(replace(CAST(writes AS TEXT), '"failures":0', '"failures":2') AS BLOB)`;
     const forked = await withChanged(`UPDATE journal SET writes = ${lie}`, () => fleet.fork('1', intent.entry!));
@@ -264,17 +260,20 @@ describe('a fork', () => {
     expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain('does not follow from the recorded inputs');
   });
 
-  it.for(['work.take', 'work.vet'])('begins anew what %s had in hand, and blames nobody for it', async (step, { annotate }) => {
-    await annotate('resumes a run with an agent and a check');
-    const { lines } = value(await fleet.explain('1', task));
-    const intent = lines.find(({ kind, who }) => kind === 'activity.intent' && who.includes(step))!;
-    const { run } = value(await fleet.fork('1', intent.entry!));
-    const { tasks } = await resumed(run);
-    expect(tasks[0]).toMatchObject({ state: 'landed', failures: 0 });
-    expect(tasks[0]!.attempts.map(({ outcome }) => outcome)).toEqual(['interrupted', 'landed']);
-  });
+  it.for(['work.take', 'work.vet'])(
+    'restarts an attempt that was interrupted in %s, without counting a failure',
+    async (step, { annotate }) => {
+      await annotate('resumes a run with an agent and a check');
+      const { lines } = value(await fleet.explain('1', task));
+      const intent = lines.find(({ kind, who }) => kind === 'activity.intent' && who.includes(step))!;
+      const { run } = value(await fleet.fork('1', intent.entry!));
+      const { tasks } = await resumed(run);
+      expect(tasks[0]).toMatchObject({ state: 'landed', failures: 0 });
+      expect(tasks[0]!.attempts.map(({ outcome }) => outcome)).toEqual(['interrupted', 'landed']);
+    },
+  );
 
-  it('is held to what was so when it was forked, also where an older version did not write that down', async () => {
+  it('is verified against its state at the fork point, also if an older version recorded less of it', async () => {
     const { run } = value(await fleet.fork('1', entries - 1));
     expect(value(await fleet.verify(run))).toMatchObject({ sound: true });
     const told = value(await fleet.explain(run, task)).lines.map(({ what }) => what);
@@ -313,14 +312,14 @@ describe('a fork', () => {
     expect(ledgerDiscrepancies(view, older)).toEqual([]);
   });
 
-  it('is refused for an entry that is not there, and for one before the run began', async () => {
+  it('is refused for a nonexistent entry or one from before the run started', async () => {
     expect(await fleet.fork('1', entries)).toMatchObject({ ok: false, problem: { kind: 'missing' } });
     expect(await fleet.fork('1', 0)).toMatchObject({ ok: false, problem: { kind: 'refused' } });
   });
 });
 
-describe('all runs at once', () => {
-  it('are what their witness has seen, and a run that was taken away is missed, also by a text that was kept', async () => {
+describe('verification of all runs', () => {
+  it('detects a removed run through the witness or a saved checkpoint', async () => {
     const { sound, ledgers, checkpoint, root } = value(await fleet.verifyAll(null));
     expect(sound).toBe(true);
     expect(ledgers[0]).toMatchObject({ name: 'run/1', entries, witnessed: entries, finding: null });
@@ -338,7 +337,7 @@ describe('all runs at once', () => {
     renameSync(away, join(top, '.skein/runs/1'));
   });
 
-  it('miss a run also where the witness was made to call it by the name of another', async () => {
+  it('detects a removed run even if its witness record was renamed to another run', async () => {
     const away = join(top, '..', 'away');
     renameSync(join(top, '.skein/runs/1'), away);
     const renamed = `UPDATE log SET name = 'run/2' WHERE name = 'run/1'`;
@@ -347,7 +346,7 @@ describe('all runs at once', () => {
     expect(value(found)).toMatchObject({ sound: false, findings: [expect.stringContaining('was countersigned but is missing')] });
   });
 
-  it('are compared with a text that was kept, and a run that began later is newer, not changed', async () => {
+  it('does not report a run that started after the saved checkpoint as tampering', async () => {
     const kept = value(await fleet.verifyAll(null)).checkpoint!;
     const { run } = value(await fleet.fork('1', entries - 1));
     const later = join(top, `.skein/runs/${run}/store.db`);
@@ -365,7 +364,7 @@ describe('all runs at once', () => {
     writeFileSync(later, before);
   });
 
-  it('are each in their own place: the ledger of another run is none of this one', async () => {
+  it('detects a ledger that was replaced by that of another run', async () => {
     const other = join(top, '.skein/runs/2/store.db');
     const kept = readFileSync(store);
     writeFileSync(store, readFileSync(other));
@@ -378,8 +377,8 @@ describe('all runs at once', () => {
   });
 });
 
-describe('a message that went from host to host', () => {
-  it('is explained from its cause to what came of it, in that order though their clocks disagree', async () => {
+describe('a message between hosts', () => {
+  it('is explained in causal order despite clock skew', async () => {
     const Go = defineContract('test.intent.go.v1', Type.Object({ to: Type.String() }));
     const Note = defineContract('test.intent.note.v1', Type.Object({}));
     const post = (): Actor => ({
@@ -429,12 +428,12 @@ describe('a message that went from host to host', () => {
   });
 });
 
-describe('what a host that is no run gave up on', () => {
-  it('is listed by the name of the host, and handed in again when it opens; what became of it is explained', async () => {
+describe('a dead letter of a custom host', () => {
+  it("is listed by host name, retried at the host's next start, and explained", async () => {
     const Go = defineContract('test.intent.go.v1', Type.Object({}));
     let works = false;
     const handed = Promise.withResolvers<void>();
-    const room = (): Actor => ({
+    const createActor = (): Actor => ({
       name: 'moody',
       recordVersion: 1,
       contracts: [Go],
@@ -445,7 +444,8 @@ describe('what a host that is no run gave up on', () => {
         handed.resolve();
       },
     });
-    const open = (): Promise<OpenHost> => openHost({ realm: 'post', name: 'cow', home: join(top, '.skein'), rooms: [room] });
+    const open = (): Promise<OpenHost> =>
+      openHost({ realm: 'post', name: 'cow', home: join(top, '.skein'), rooms: [createActor] });
     let cow = await open();
     const [id, given] = ['d'.repeat(32), 'e'.repeat(32)] as [Id, Id];
     for (const each of [id, given]) await expect(cow.say(Go, {}, { id: each })).rejects.toThrow('corrupt');
@@ -462,13 +462,13 @@ describe('what a host that is no run gave up on', () => {
     await handed.promise;
     await cow.close();
     expect(await fleet.deadLetters('host/post/cow')).toEqual({ ok: true, value: [] });
-    const told = async (of: Id): Promise<string[]> => value(await fleet.explain('', of)).lines.map(({ what }) => what);
+    const explainLines = async (of: Id): Promise<string[]> => value(await fleet.explain('', of)).lines.map(({ what }) => what);
     const failures = [/not today.*strikes 1$/, /not today.*strikes 2$/, /^dead letter .*: not today.* \(corrupt\)$/].map(
       (words) => expect.stringMatching(words),
     );
-    expect(await told(given)).toEqual([...failures, `dead letter in/${given} dropped by operator`]);
+    expect(await explainLines(given)).toEqual([...failures, `dead letter in/${given} dropped by operator`]);
     const reached = expect.stringMatching(/reached moody on host\/post\/cow$/);
-    expect(await told(id)).toEqual([...failures, `dead letter in/${id} scheduled for a retry by operator`, reached]);
+    expect(await explainLines(id)).toEqual([...failures, `dead letter in/${id} scheduled for a retry by operator`, reached]);
     expect(await fleet.deadLetters('host/post/nobody')).toMatchObject({ ok: false, problem: { kind: 'usage' } });
     const [witness, away] = [join(top, '.skein/witness'), join(top, '../witness')];
     renameSync(witness, away);
@@ -480,12 +480,12 @@ describe('what a host that is no run gave up on', () => {
     expect(all.sound).toBe(false);
   });
 
-  it('is handed in or dropped while the host lives, and not when somebody changed it in the store', async ({ annotate }) => {
+  it('can be retried or dropped on a live host, unless it was tampered with in the store', async ({ annotate }) => {
     await annotate('opens a real store three times');
     const Pay = defineContract('test.intent.pay.v1', Type.Object({ amount: Type.Integer() }));
     const paid: unknown[] = [];
     let works = false;
-    const room = (): Actor => ({
+    const createActor = (): Actor => ({
       name: 'till',
       recordVersion: 1,
       contracts: [Pay],
@@ -496,7 +496,8 @@ describe('what a host that is no run gave up on', () => {
         paid.push(input.kind === 'message' && input.envelope.data);
       },
     });
-    const open = (): Promise<OpenHost> => openHost({ realm: 'post', name: 'till', home: join(top, '.skein'), rooms: [room] });
+    const open = (): Promise<OpenHost> =>
+      openHost({ realm: 'post', name: 'till', home: join(top, '.skein'), rooms: [createActor] });
     const settle = (key: string, action: 'retry' | 'drop') => fleet.settleDeadLetter('host/post/till', key, action);
     let till = await open();
     for (const amount of [1, 2, 3]) await expect(till.say(Pay, { amount })).rejects.toThrow('corrupt');
@@ -525,8 +526,8 @@ describe('what a host that is no run gave up on', () => {
   });
 });
 
-describe('a memory that was forgotten as a whole', () => {
-  it('is not missed by its witness', async () => {
+describe('a memory that was deleted entirely', () => {
+  it('is not reported as missing by the ledger witness', async () => {
     const place = repository('forgotten', {});
     const home = join(place, '.skein');
     await (await openMemory({ home })).close();
@@ -536,7 +537,7 @@ describe('a memory that was forgotten as a whole', () => {
 });
 
 describe('a host with a passphrase', () => {
-  it('leaves no word in its files, is verified without it, and opens with nothing else', async () => {
+  it('stores no plaintext, and needs the passphrase to open but not to verify', async () => {
     const Say = defineContract('test.intent.say.v1', Type.Object({ words: Type.String() }));
     const heard: unknown[] = [];
     const done = Promise.withResolvers<void>();
@@ -570,11 +571,11 @@ describe('a host with a passphrase', () => {
     await owl.say(Say, { words: 'the vault is in the attic' });
     await done.promise;
     const directory = join(home, 'hosts', owl.address.slice(-12));
-    const lies = (): boolean =>
+    const hasPlaintext = (): boolean =>
       readdirSync(directory).some((name) => name.startsWith('store') && readFileSync(join(directory, name)).includes('attic'));
-    expect(lies()).toBe(false);
+    expect(hasPlaintext()).toBe(false);
     await owl.close();
-    expect(lies()).toBe(false);
+    expect(hasPlaintext()).toBe(false);
     expect(value(await fleet.verify('host/post/owl')).sound).toBe(true);
     await expect(open()).rejects.toThrow(/encrypted: open the host with its passphrase/);
     await expect(open('boo')).rejects.toThrow(/encrypted with a different key/);
@@ -584,7 +585,7 @@ describe('a host with a passphrase', () => {
 });
 
 describe('the keys of hosts that share a directory', () => {
-  it('are in the ledger of each: who was let in, who signs with another one now, and who was taken out', async () => {
+  it("have their admission, rotation and revocation recorded in every host's ledger", async () => {
     const home = join(top, '.skein');
     const open = (name: string): Promise<OpenHost> => openHost({ realm: 'crew', name, home, rooms: [] });
     const [ann, ben] = [await open('ann'), await open('ben')];
@@ -618,13 +619,13 @@ function value<T>(outcome: Outcome<T>): T {
   return outcome.value;
 }
 
-function bent(text: string): string {
+function corrupt(text: string): string {
   const at = text.length >> 1;
   return text.slice(0, at) + (text[at] === '1' ? '2' : '1') + text.slice(at + 1);
 }
 
 /** What is found in a copy of the run's store after this. */
-function lookedAt(sql: string): LedgerReport {
+function verifyChangedCopy(sql: string): LedgerReport {
   const copy = join(top, '..', 'copy');
   mkdirSync(copy, { recursive: true });
   for (const name of ['store.db', 'host.pub']) copyFileSync(join(store, '..', name), join(copy, name));

@@ -38,7 +38,7 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     await shop.close();
   }, 120_000);
 
-  it('counts what happened, and cites entries that say so', async () => {
+  it('counts events and cites their ledger entries', async () => {
     const { verified, impact, open, halts, timeline } = await documentOf(project, 'skein postmortem shop');
     const counts = Object.fromEntries(Object.entries(impact).map(([kind, { count }]) => [kind, count]));
     expect(counts).toMatchObject({
@@ -82,7 +82,7 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     expect((await documentOf(project, `skein postmortem ${args}`, code)).what).toContain(what);
   });
 
-  it('says so and exits with 1 if the ledger was changed', async () => {
+  it('reports a tampered ledger and exits with 1', async () => {
     const hosts = join(project.directory, '.skein/hosts');
     using store = new DatabaseSync(join(hosts, readdirSync(hosts)[0], 'store.db'));
     store.exec('UPDATE host SET ledger_length = ledger_length + 1');

@@ -18,7 +18,7 @@ verifySinceTests(() => {
   return { ...place, sql };
 });
 
-it('continues from every size of a ledger, but only with the right root', async () => {
+it('verifies from a checkpoint at any ledger size, but only with the right root hash', async () => {
   const store = { realm: 'r', host: 'a'.repeat(12), path: join(newHome(), 'store.db') };
   const heads = [];
   for (let n = 0; n < 9; n++) {

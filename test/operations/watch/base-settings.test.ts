@@ -46,7 +46,7 @@ it('an invalid or missing file pauses with the last valid settings, also after a
 it.for([
   ['uncommitted changes', (clone) => writeFileSync(join(clone, 'skein.yaml'), naming('local'))],
   ['commits that main lacks', (clone) => commit(clone, naming('local'))],
-])('a local file with %s wins', async ([reason, edit]) => {
+])('a local settings file with %s overrides that of the base branch', async ([reason, edit]) => {
   const { origin, clone, open, lines } = site();
   edit(clone);
   commit(origin, naming('second'));
@@ -62,7 +62,7 @@ it("a ticket's branch supplies no settings, under any local name", async () => {
   await expect(open('agent')).rejects.toThrow('comes from origin/skein/ticket-1');
 });
 
-it("a file that the base once had is no ticket's, also in a clone without a ref for the base", async () => {
+it("an old settings file from the base is not mistaken for a ticket's edit, even without a ref for the base", async () => {
   const { origin, clone, open } = site();
   git(clone, 'push', '-q', 'origin', 'HEAD:skein/ticket-1');
   git(clone, 'update-ref', '-d', 'refs/remotes/origin/main');

@@ -43,7 +43,7 @@ async function runSequence(seed, plant = () => {}) {
   return world;
 }
 
-test('whatever people do, the invariants hold, and every active ticket merges in the end', async ({ annotate }) => {
+test('under random user actions, the invariants hold and every active ticket eventually merges', async ({ annotate }) => {
   await annotate('runs thousands of turns');
   const seen = new Set();
   let merges = 0;

@@ -46,7 +46,7 @@ afterEach(() => {
 
 let serial = 0;
 /** Whether an effect still starts here. */
-function works(): boolean {
+function canRunEffect(): boolean {
   serial += 1;
   host.tell(world.say(host, Work, { ...order, n: serial }));
   world.pass(100);
@@ -64,38 +64,38 @@ const inForce = (): string[] =>
     .inForce(null)
     .map(({ level, order: { scope, by } }) => `${level} ${scope} ${by}`);
 
-describe('a halt by rule', () => {
-  it('comes at once for a signature that is not over its message', () => {
-    expect(works()).toBe(true);
+describe('an automatic halt', () => {
+  it('is triggered at once by a signature that does not match its message', () => {
+    expect(canRunEffect()).toBe(true);
     forged = true;
     host.tell(world.say(host, Order, order)); // it claims no key: refused, and no more
     expect(inForce()).toEqual([]);
     host.tell(world.say(host, Order, order, { keyId: 'ab12' }));
     forged = false;
-    expect([works(), inForce()]).toEqual([false, ['HALTED run/1 rule bad-signature on run/1']]);
+    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule bad-signature on run/1']]);
   });
 
-  it('comes at once for a risky message that went around its gate, not for one under an older policy', () => {
+  it('is triggered at once by a risky message that bypassed the policy gate, but not by one under an older policy', () => {
     host.tell(world.say(host, Risky, order, { approvals: ['d0@p0'] }));
     world.pass(20);
-    expect(works()).toBe(true);
+    expect(canRunEffect()).toBe(true);
     host.tell(world.say(host, Risky, order)); // from here: denied, and no more
     world.pass(20);
-    expect(works()).toBe(true);
+    expect(canRunEffect()).toBe(true);
     host.tell(world.say(host, Risky, order, { source: 'host:test/bbbbbbbbbbbb/desk' }));
     world.pass(20);
-    expect([works(), inForce()]).toEqual([false, ['HALTED run/1 rule gate-bypass on run/1']]);
+    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule gate-bypass on run/1']]);
   });
 
-  it('comes at once for a position that nobody knows, and stops only what it is about', () => {
+  it('is triggered at once by an unknown-position report, for the affected scope only', () => {
     breach('agent:test/risk', 'unknown-position', 'agent/order/1');
-    expect([works(), inForce()]).toEqual([false, ['HALTED agent/order/1 rule unknown-position on run/1']]);
+    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED agent/order/1 rule unknown-position on run/1']]);
     host.tell(world.say(host, Work, { ...order, account: 'order/2', n: (serial += 1) }));
     world.pass(100);
     expect(host.outcomes.at(-1)).toBe(`job${serial} done`);
   });
 
-  it('comes at once when a host died with something under way at a venue, and stops that venue', async () => {
+  it('is triggered at once for a trading venue where a crashed host had an effect in flight', async () => {
     host.react = (_, out) =>
       out.perform('order', {
         name: 'job',
@@ -113,17 +113,17 @@ describe('a halt by rule', () => {
     world.pass(20);
     await new Promise((resolve) => setImmediate(resolve)); // the record was read
     world.pass(20);
-    expect([works(), inForce()]).toEqual([true, ['HALTED venue/x rule unknown-position on run/1']]);
+    expect([canRunEffect(), inForce()]).toEqual([true, ['HALTED venue/x rule unknown-position on run/1']]);
   });
 
-  it('for anything else takes three reports from two sources within a minute', () => {
+  it('needs three reports from two sources within a minute for other breaches', () => {
     for (let n = 0; n < 5; n++) breach('agent:test/risk');
-    expect(works()).toBe(true);
+    expect(canRunEffect()).toBe(true);
     breach('agent:test/compliance');
-    expect([works(), inForce()]).toEqual([false, ['HALTED run/1 rule drawdown on run/1']]);
+    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule drawdown on run/1']]);
   });
 
-  it('comes for whoever asks for it by message: a person for anything, an agent for itself and its own', () => {
+  it('can be requested by an operator for any scope, and by an agent for itself and its sub-agents', () => {
     const ask = (source: string, kind: string, target: string): string | undefined => {
       const said = world.say(host, Go, order, { source });
       const { type, hash: dataschema } = system.HaltIntent;
@@ -141,15 +141,15 @@ describe('a halt by rule', () => {
     };
     expect(ask('agent:test/b', 'agent', 'order/1')).toContain('may only halt agent/b');
     expect(ask('agent:test/b', 'agent', 'b/helper')).toBe('taken');
-    expect(works()).toBe(true);
+    expect(canRunEffect()).toBe(true);
     expect(ask('agent:test/operator', 'global', '')).toBe('taken');
-    expect([works(), inForce().toSorted()]).toEqual([
+    expect([canRunEffect(), inForce().toSorted()]).toEqual([
       false,
       ['HALTED agent/b/helper rule asked on run/1', 'HALTED global rule asked on run/1'],
     ]);
   });
 
-  it('freezes when a person’s credential says more than a person could, until a person thaws', () => {
+  it("freezes the fleet when an operator's credential exceeds the command rate limit", () => {
     const command = (): string | undefined => {
       const told = host.tell(world.say(host, Order, order, { source: 'agent:test/operator' }));
       world.pass(20);
@@ -162,11 +162,11 @@ describe('a halt by rule', () => {
       rules.observe({ kind: 'command', by: 'agent:test/operator', name: 'work.x', from: null, home: null });
     expect(inForce()).toEqual(['FROZEN global rule command-rate on run/1']);
     world.pass(200);
-    works(); // the host looks at the record with each effect
+    canRunEffect(); // the host looks at the record with each effect
     expect([command(), host.outcomes.at(-1)]).toEqual(['halted', `job${serial} done`]); // work in hand goes on
   });
 
-  it('freezes when a key is used on another machine than its own, and again when that machine thaws', () => {
+  it('freezes the fleet when a key is used from the wrong machine, and again if that machine lifts the freeze', () => {
     const write = (kind: 'halt' | 'resume', names: number | null, from: string, look = true): void => {
       const halts = kind === 'halt' ? ({ level: 'REDUCING', share: 0 } as const) : ({ level: null, share: 100 } as const);
       const draft = {

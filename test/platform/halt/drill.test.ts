@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fleetOf, repository } from '../../features/run/repositories.ts';
 
-it('a drill says of each step of a halt how long it took, touches no run, and leaves evidence', async ({ annotate }) => {
+it('a halt drill times and records each step without affecting any run', async ({ annotate }) => {
   await annotate('starts two wardens and four programs');
   const fleet = await fleetOf(repository('drill', { 'a.txt': '' }));
   const drilled = await fleet.drill();

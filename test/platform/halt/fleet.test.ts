@@ -10,7 +10,7 @@ import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere, until } from '../../features/run/process.ts';
 import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
 
-it('a run that is reduced lands what is in hand and begins nothing', async ({ annotate }) => {
+it('a run at the halt level REDUCING lands work in progress and starts nothing new', async ({ annotate }) => {
   await annotate('a whole run');
   const top = repository('ease', { 'check.sh': 'test -f check.sh\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' });
   const gate = join(dirname(top), 'gate');
@@ -35,7 +35,7 @@ it('a run that is reduced lands what is in hand and begins nothing', async ({ an
   expect(git(top, 'rev-list', '--count', 'main..skein/1')).toBe('2');
 });
 
-it('a halt does not depend on what skein.yaml says', async () => {
+it('a halt works regardless of the contents of skein.yaml', async () => {
   const top = repository('slip', { 'skein.yaml': 'limits: {{\n' });
   expect((await typedHere(top, ['plan', '-m', 'one'])).code).toBe(4);
   const halted = await typedHere(top, ['halt', 'all', '--json']);
@@ -85,7 +85,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
   expect(git(remote, 'for-each-ref')).toBe('');
 });
 
-it('a repository without commits is halted like any other: a mesh may live there', async () => {
+it('a halt works in a repository without commits', async () => {
   const top = mkdtempSync(join(tmpdir(), 'skein-young-'));
   git(top, 'init', '-q');
   const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
@@ -96,7 +96,7 @@ it('a repository without commits is halted like any other: a mesh may live there
   rmSync(top, { recursive: true });
 });
 
-it('a halt needs no key that opens, nor one that counts, names a run that there is, and says where else something runs', async () => {
+it('a halt works without a readable or authorized key, but refuses an unknown run', async () => {
   const top = repository('keyless', { 'a.txt': '' });
   const fleet = await fleetOf(top);
   const halt = { scope: 'global', level: 'HALTED', reason: 'a test' } as const;
@@ -120,9 +120,7 @@ it('a halt needs no key that opens, nor one that counts, names a run that there 
   expect(await fleet.halt({ ...halt, level: 'FROZEN', key: null })).toMatchObject({ ok: false });
 });
 
-it('an attempt that waits for its stage of a resume costs nothing, says so, and nothing is left of it when the run is halted again', async ({
-  annotate,
-}) => {
+it('an attempt that waits in a staged resume costs nothing and is discarded by another halt', async ({ annotate }) => {
   await annotate('a run that is halted twice');
   const top = repository('stages', { 'check.sh': 'test -f check.sh\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' });
   const log = join(dirname(top), 'log');

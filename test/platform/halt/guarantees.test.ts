@@ -101,7 +101,7 @@ class Member {
   }
 }
 
-interface Story {
+interface Scenario {
   readonly time: Time;
   readonly random: Random;
   readonly members: readonly Member[];
@@ -111,16 +111,19 @@ interface Story {
 }
 
 /** Tells a story of one seed; `look` is called for every effect that is tried. */
-function tell(seed: number, look: (story: Story, member: Member, scopes: readonly string[], started: boolean) => void): void {
+function runScenario(
+  seed: number,
+  look: (story: Scenario, member: Member, scopes: readonly string[], started: boolean) => void,
+): void {
   const time = new Time();
   const random = seededRandom(`guarantees ${seed}`);
   const register = new SimHaltRegister({ timeline: time, random: random.stream('register'), delayMax: () => 200 });
   const members = Array.from({ length: HOSTS }, (_, n) => new Member(`host/h${n}`, time, register));
-  const durable: Story['durable'] = [];
+  const durable: Scenario['durable'] = [];
   let epoch = 0;
   const append = (record: HaltRecord): void => register.append(record, () => durable.push({ record, at: time.now }));
   const base = { by: 'operator:r/x', reason: 'story' };
-  const story: Story = {
+  const story: Scenario = {
     time,
     random,
     members,
@@ -161,11 +164,11 @@ function holding(records: readonly HaltRecord[], scopes: readonly string[]): rea
   );
 }
 
-const every = (look: Parameters<typeof tell>[1]): void => {
-  for (let seed = 0; seed < SEEDS / 6; seed++) tell(seed, look);
+const every = (look: Parameters<typeof runScenario>[1]): void => {
+  for (let seed = 0; seed < SEEDS / 6; seed++) runScenario(seed, look);
 };
 
-describe('a halt, whatever the network does', () => {
+describe('halt guarantees under network faults', () => {
   it('G1: no effect starts anywhere later than a lease and a renewal after the halt was durable', () => {
     let started = 0;
     let refused = 0;
@@ -180,7 +183,7 @@ describe('a halt, whatever the network does', () => {
     expect(Math.min(started, refused)).toBeGreaterThan(1000);
   });
 
-  it('G2: no effect starts on a host that has heard of the halt', () => {
+  it('G2: no effect starts on a host that has received the halt', () => {
     every(({ durable }, member, scopes, starts) => {
       if (!starts) return;
       const known = durable.map(({ record }) => record).filter(({ epoch }) => member.heard.has(epoch));
@@ -188,7 +191,7 @@ describe('a halt, whatever the network does', () => {
     });
   });
 
-  it('G3: a host that has not read the record starts nothing', () => {
+  it('G3: a host starts nothing before it has read the halt record', () => {
     let asked = 0;
     every((_, member, __, starts) => {
       if (member.booted) return;
@@ -198,7 +201,7 @@ describe('a halt, whatever the network does', () => {
     expect(asked).toBeGreaterThan(100);
   });
 
-  it('G4: a resume of long ago, said again after a new halt, ends nothing', () => {
+  it('G4: replaying an old resume does not lift a newer halt', () => {
     const time = new Time();
     const register = new SimHaltRegister({ timeline: time, random: seededRandom('old') });
     const member = new Member('host/a', time, register);
@@ -215,7 +218,7 @@ describe('a halt, whatever the network does', () => {
     expect(member.starts([])).toBe(false);
   });
 
-  it('G5: the same records in any order and number halt the same, and more of them without resumes never less', () => {
+  it('G5: the order and duplication of halt records do not matter, and only a resume weakens a halt', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = seededRandom(`merge ${seed}`);
       const records = Array.from({ length: 30 }, (_, n): HaltRecord => {
@@ -238,7 +241,7 @@ describe('a halt, whatever the network does', () => {
     }
   });
 
-  it('G6: a level and a scope stop what they name and nothing else', () => {
+  it('G6: a halt stops exactly the work that its level and scope cover', () => {
     const time = new Time();
     const register = new SimHaltRegister({ timeline: time, random: seededRandom('levels') });
     const member = new Member('host/a', time, register);
@@ -268,7 +271,7 @@ describe('a halt, whatever the network does', () => {
     }
   });
 
-  it('G7: of an agent and its sub-agents all in flight is ended, nothing of others, and what was refused never starts later', () => {
+  it("G7: halting an agent cancels only its own and its sub-agents' effects, and refused effects never start later", () => {
     const agents = ['a', 'a/b', 'a/b/c', 'ab', 'b'];
     for (let seed = 0; seed < SEEDS; seed++) {
       const world = new SmallWorld(`flight ${seed}`);
@@ -301,7 +304,7 @@ describe('a halt, whatever the network does', () => {
     }
   });
 
-  it('G8: everybody who lives and is asked is answered for by name, whoever acknowledged what, late or never', () => {
+  it('G8: the report lists every live participant in scope as acknowledged or silent', () => {
     const process = (pid: number): HaltParticipant['process'] => ({ pid, started: 'x' });
     let listed = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
@@ -338,7 +341,7 @@ describe('a halt, whatever the network does', () => {
     expect(listed).toBeGreaterThan(SEEDS);
   });
 
-  it('G9: what is in flight is ended and nothing starts while the gate fails, the network is gone and the disk hangs', () => {
+  it('G9: a halt takes effect despite a failing policy gate, a network outage and a hung disk', () => {
     for (let seed = 0; seed < 8; seed++) {
       const world = new SmallWorld(`down ${seed}`);
       const register = new SimHaltRegister({ timeline: world, random: world.random.stream('halts') });
@@ -377,7 +380,7 @@ describe('a halt, whatever the network does', () => {
     }
   });
 
-  it('G10: after a resume no more go at once than their stage has places, until all may, or one that failed halts again', async () => {
+  it('G10: a staged resume limits concurrency at each stage, and a failure halts again', async () => {
     const home = mkdtempSync(join(tmpdir(), 'skein-stages-'));
     const ends = new Set<number>();
     const { signal } = new AbortController();
@@ -430,7 +433,7 @@ describe('a halt, whatever the network does', () => {
     rmSync(home, { recursive: true });
   });
 
-  it('G10: who was ended for what others share takes a resume neither further nor back', async () => {
+  it('G10: work that ends with a neutral outcome neither advances nor reverts a staged resume', async () => {
     const home = mkdtempSync(join(tmpdir(), 'skein-stages-'));
     const operator = openOperator(join(home, 'operator.seed'));
     const register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });

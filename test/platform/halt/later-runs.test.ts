@@ -22,7 +22,7 @@ it('a run that starts after halts of any scope were lifted retries a failed atte
   expect([view.run.reason, view.run.landed, view.tasks[0].attempts.length]).toEqual(['done', 1, 2]);
 });
 
-it('so does a run that waited for a reply during the halt', async ({ annotate }) => {
+it('a run that waited for a reply during a halt retries a failed attempt afterwards', async ({ annotate }) => {
   await annotate('two sessions of a run');
   const top = repository('reply', FILES);
   const agents = [shell('flaky', `case "$SKEIN_PROMPT" in *purple*) ${FAILS_ONCE};; *) echo 'Which colour?';; esac`)];
@@ -41,7 +41,7 @@ it.for([
   ['was drained', { reason: 'drained' }, ['failed', 'landed'], 20],
   ['crashed', { reason: '', endedAt: null }, ['interrupted', 'landed', 'running'], 30],
   ['ran out of time while an agent was halted', { reason: 'time', held: ['agent/a'] }, ['interrupted'], 10],
-] as const)('dates the unfinished work of a run that %s', ([, fields, outcomes, since]) => {
+] as const)('computes since when work is unfinished in a run that %s', ([, fields, outcomes, since]) => {
   const attempts = outcomes.map((outcome, i) => ({ outcome, startedAt: 10 * (i + 1) }));
   expect(unfinishedSince({ reason: 'killed', startedAt: 1, endedAt: 99, ...fields }, [{ state: 'ready', attempts }])).toBe(since);
 });

@@ -5,18 +5,18 @@ import { sound, tell, type Trusts } from './leases.ts';
 
 const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);
 
-describe('a lease from another machine', () => {
-  it('ends two seconds after its holder read the record, whatever clocks and network do, and is there when they work', () => {
+describe('a halt lease from another machine', () => {
+  it('expires within two seconds of the halt record being read, under any clock or network fault', () => {
     const told = Array.from({ length: SEEDS }, (_, seed) => tell(seed, sound));
     expect(Math.max(...told.map(({ longestMs }) => longestMs))).toBeLessThanOrEqual(LEASE_LIFE);
     expect(Math.min(...told.map(({ held }) => held))).toBeGreaterThan(0.7);
   });
 
-  it('would last longer if a host with a bad clock believed what it hears, or counted from when it heard it', () => {
-    const believes: Trusts = (keeper, word, _bound, now, monotonic) => keeper.onBroadcast(word, 0, now, monotonic);
-    const fromHearing: Trusts = (keeper, word, _bound, now, monotonic) =>
+  it('would last too long if a host trusted a bad clock or counted from the time of receipt', () => {
+    const trustsBadClock: Trusts = (keeper, word, _bound, now, monotonic) => keeper.onBroadcast(word, 0, now, monotonic);
+    const countsFromReceipt: Trusts = (keeper, word, _bound, now, monotonic) =>
       keeper.onBroadcast({ ...word, readAt: now }, 0, now, monotonic);
-    for (const planted of [believes, fromHearing])
+    for (const planted of [trustsBadClock, countsFromReceipt])
       expect(Math.max(...Array.from({ length: 5 }, (_, seed) => tell(seed, planted).longestMs))).toBeGreaterThan(
         LEASE_LIFE + 500,
       );

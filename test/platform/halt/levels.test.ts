@@ -122,13 +122,13 @@ async function check(open, { order, aborts, lift }) {
 }
 
 describe.each(Object.keys(FEATURES))('%s', (feature) => {
-  it.each(Object.keys(LEVELS))('obeys the level %s', (level) => check(FEATURES[feature], LEVELS[level]));
+  it.each(Object.keys(LEVELS))('obeys the halt level %s', (level) => check(FEATURES[feature], LEVELS[level]));
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, halts', () => {
   const servers = useCluster();
 
-  it.each(Object.keys(LEVELS))('hold shards over NATS at the level %s', (level) =>
+  it.each(Object.keys(LEVELS))('apply to shards over NATS at the level %s', (level) =>
     check(async (place) => {
       const server = await NatsServer.start();
       onTestFinished(() => server.stop());
@@ -136,7 +136,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, halts', () => {
     }, LEVELS[level]),
   );
 
-  it.each(Object.keys(LEVELS))('hold both nodes of a cluster at the level %s', (level) =>
+  it.each(Object.keys(LEVELS))('apply to both nodes of a cluster at the level %s', (level) =>
     check(async ({ work }) => {
       const cluster = await servers.create({ leaseMs: 20_000, partitions: 2 });
       const definition = fleet({ name: 'desk', agents: [workerFor(work)] });

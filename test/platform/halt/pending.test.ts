@@ -6,7 +6,7 @@ import { repositoryPlaces, watchHalts } from '../../../src/runtime/embedded/inde
 import { temporary } from '../../features/run/repository/support.ts';
 import { until } from '../../runtime/supervisor/world.ts';
 
-it('stops everything, lets nothing start, and becomes an order once there is room', async () => {
+it('a halt that cannot be recorded still stops all work, and is recorded once there is disk space', async () => {
   const places = repositoryPlaces(temporary());
   const halts = new Halts(places);
   expect(await halts.refusal([])).toBeNull();

@@ -64,8 +64,8 @@ function startHost(argv: readonly string[], report = false): { readonly child: C
   };
 }
 
-describe('the record', () => {
-  it('is the same for everybody who opens it, gives every order an epoch of its own, and is never changed', () => {
+describe('the halt record', () => {
+  it('is append-only and identical for all readers, with a unique epoch for each entry', () => {
     const other = new HaltRegister({ path });
     expect([order('halt'), order('halt', null, 'global', other), order('halt')].map((one) => one.ok && one.order.epoch)).toEqual([
       1, 2, 3,
@@ -78,7 +78,7 @@ describe('the record', () => {
     raw.close();
   });
 
-  it('halts everything when somebody writes into it what nobody signed', () => {
+  it('halts everything if it contains an unsigned entry', () => {
     expect(order('halt')).toMatchObject({ ok: true });
     const raw = new DatabaseSync(path);
     const forged = { epoch: 2, scope: 'run/1', kind: 'resume', level: null, names: 1, share: 10, by: 'x', reason: '', at: 1 };
@@ -95,14 +95,14 @@ describe('the record', () => {
     expect(register.read().inForce(null)).toEqual([]);
   });
 
-  it('lets one host of two keep its word: an acknowledgement is written once', () => {
+  it("keeps only a participant's first acknowledgement of a halt", () => {
     const ack = { epoch: 1, who: 'warden run/1', at: 1, stopped: ['a'], left: [], detail: '' };
     register.acknowledge(ack);
     register.acknowledge({ ...ack, stopped: [] });
     expect(register.acknowledged(1)).toEqual([ack]);
   });
 
-  it('permits nothing later than a lease after it could be read last', () => {
+  it('permits no work later than one lease after its last successful read', () => {
     let now = 0;
     const port = haltPort({ register, clock: { monotonic: () => now } });
     expect(port.lease()).toEqual({ until: LEASE_LIFE, epoch: 0 });
@@ -113,7 +113,7 @@ describe('the record', () => {
     expect(port.lease()!.until).toBeLessThan(now);
   });
 
-  it('permits nothing either when it was removed, also with another one in its place', async () => {
+  it('permits no work after it is deleted or replaced', async () => {
     vi.useFakeTimers();
     const said: string[] = [];
     const watch = watchHalts({ path, who: 'host run/1' }, { halt: () => [], left: () => [], blind: (why) => said.push(why) });
@@ -128,7 +128,7 @@ describe('the record', () => {
 });
 
 describe('a halt', () => {
-  it('ends every program while the loop of the host hangs, and is acknowledged by name', async ({ annotate }) => {
+  it("kills every process and is acknowledged even while the host's event loop is blocked", async ({ annotate }) => {
     await annotate('starts a host that hangs, its warden and a program');
     const slept = mark();
     await startHost(['sh', '-c', `echo here; sleep ${slept} & sleep ${slept}`]).line;
@@ -141,7 +141,7 @@ describe('a halt', () => {
     expect(ack!.stopped.map((name) => name.slice(0, 8))).toEqual(['agent a ']);
   });
 
-  it('that was written while no host ran stops the next one before its first program', async ({ annotate }) => {
+  it('that was recorded while no host ran stops the next host before it starts a process', async ({ annotate }) => {
     await annotate('starts a host and its warden');
     expect(order('halt', null, 'global')).toMatchObject({ ok: true });
     const marked = join(place.home, 'ran');

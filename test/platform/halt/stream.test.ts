@@ -78,10 +78,10 @@ const isLeased = async (): Promise<void> => {
   const { register } = follower!;
   await until('a lease is there', () => register.read().followed !== null && register.heardAgo < 1000);
 };
-const unasked = (line: string): string => (line.includes('"question"') ? '' : line);
+const dropLeaseRequests = (line: string): string => (line.includes('"question"') ? '' : line);
 
-it('are taken from the air by a clock that is good to 250 ms, and by no other; halts are heard by all', async () => {
-  expect(await connected(251, { asked: unasked }, isHalted)).toEqual({ leases: 0, why: '' });
+it('a follower accepts unrequested leases only with a clock accurate to 250 ms, but always accepts halts', async () => {
+  expect(await connected(251, { asked: dropLeaseRequests }, isHalted)).toEqual({ leases: 0, why: '' });
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
   const home = join(top, 'follower');
   const halts = new Halts({
@@ -96,15 +96,15 @@ it('are taken from the air by a clock that is good to 250 ms, and by no other; h
       { id: 'no-lease', level: 'HALTED' },
     ],
   });
-  expect(await connected(250, { asked: unasked }, isLeased)).toMatchObject({ why: '' });
+  expect(await connected(250, { asked: dropLeaseRequests }, isLeased)).toMatchObject({ why: '' });
 });
 
-it('are asked for by a clock that is not good, and count whatever the time is there', async () => {
+it('a follower with an inaccurate clock obtains leases by requesting them', async () => {
   const { leases } = await connected(Infinity, {}, isLeased);
   expect(leases).toBeGreaterThan(0);
 });
 
-it('count only as they were signed for this connection', async () => {
+it('a lease is valid only if it was signed for this connection', async () => {
   halt(holder!);
   const changed = (line: string): string => line.replace(/"readAt":\d/, '"readAt":9');
   const isHeard = async (): Promise<void> =>
@@ -113,7 +113,7 @@ it('count only as they were signed for this connection', async () => {
   expect(await connected(0, { changed }, isHeard)).toEqual({ leases: 0, why });
 });
 
-it('come from no older copy of the record: who answers there may not know of a halt', async () => {
+it('no lease is accepted from an outdated copy of the halt record', async () => {
   expect((await connected(0, {}, isHalted)).leases).toBeGreaterThan(0);
   holder!.register.close();
   for (const end of ['', '-wal', '-shm']) rmSync(join(top, 'holder', `halt.db${end}`), { force: true });
@@ -124,13 +124,13 @@ it('come from no older copy of the record: who answers there may not know of a h
   });
 });
 
-it('do not outlive a reboot, however quick it was', async () => {
+it('a lease does not survive a reboot, however quick', async () => {
   await connected(0, {}, isLeased);
   follower!.register.permit(machineNow() + 3_600_000); // by a clock that had run for an hour longer
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
 });
 
-it('leave a machine among those who are waited for when a connection ends that it has replaced', async () => {
+it('a reconnected machine stays a halt participant when its old connection closes', async () => {
   const next = { who: 'machine b', process: { pid: process.pid + 1, started: 'later' } };
   await connected(0, {}, isLeased);
   expect(holder!.register.present()).toEqual([]);

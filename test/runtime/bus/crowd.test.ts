@@ -11,7 +11,7 @@ import { crypto, HUB, member, nameOf, say } from './terms.ts';
 const PLACES = 256;
 const DAY = 24 * 60 * 60 * 1000;
 
-it('lets a host in when all places were taken and somebody left, and keeps what the one who left had not taken', async () => {
+it('a hub reuses the slots of departed hosts and keeps their undelivered messages', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-crowd-'));
   const path = join(directory, 'bus.sock');
   const authority = new KeyChain(new Uint8Array(32), crypto).key('operator:r/crowd', 0);
@@ -30,19 +30,19 @@ it('lets a host in when all places were taken and somebody left, and keeps what 
   await hub.listen();
   const heard: number[] = [];
   const hostOf = (n: number): string => `cccccccc${n.toString(16).padStart(4, '0')}`;
-  const come = async (n: number, takes: boolean): Promise<SocketSpoke> => {
+  const connectSpoke = async (n: number, takes: boolean): Promise<SocketSpoke> => {
     const host = hostOf(n);
     const spoke = new SocketSpoke({ ...shared, identity: identityOf(host), hub: nameOf(HUB) });
     spoke.attach(nameOf(host), ({ data }) => takes && heard.push((data as { n: number }).n) > 0);
     while (!spoke.connected) await after(1);
     return spoke;
   };
-  const first = await come(1, false);
+  const first = await connectSpoke(1, false);
   hub.send(say(nameOf(HUB), nameOf(hostOf(1)), 7));
   await after(20); // it was offered and not taken
   first.close();
-  for (let n = 2; n <= PLACES + 1; n++) (await come(n, true)).close();
-  const again = await come(1, true);
+  for (let n = 2; n <= PLACES + 1; n++) (await connectSpoke(n, true)).close();
+  const again = await connectSpoke(1, true);
   while (heard.length === 0) await after(1);
   expect(heard).toEqual([7]);
   again.close();

@@ -62,7 +62,7 @@ async function cut(): Promise<void> {
 }
 
 describe('a hub and its spoke', () => {
-  it('go on with the work of a pool when a member that was full comes again', async () => {
+  it('resume delivery to a pool when a full member reconnects', async () => {
     spoke.join(DESK, 'sk.r.q.work');
     hasRoom = false;
     hub.send(say(CENTRE, 'sk.r.q.work', 1));
@@ -74,7 +74,7 @@ describe('a hub and its spoke', () => {
     expect(taken).toEqual([1]);
   });
 
-  it('keep no place for messages that no frame takes', async () => {
+  it('reject oversized messages without blocking later ones', async () => {
     const text = 'x'.repeat(256 * 1024 + 1);
     for (let n = 0; n < 256; n++) hub.send(say(CENTRE, DESK, n, 2, text));
     hub.send(say(CENTRE, DESK, 256));
@@ -83,7 +83,7 @@ describe('a hub and its spoke', () => {
     expect(taken).toEqual([256]);
   });
 
-  it('lose no message because one behind it expired', async () => {
+  it('lose no message when a later one expires', async () => {
     hasRoom = false;
     hub.send(say(CENTRE, DESK, 1));
     hub.send({ ...say(CENTRE, DESK, 2), ttl: 1000 });
@@ -96,7 +96,7 @@ describe('a hub and its spoke', () => {
     expect([taken, undelivered]).toEqual([[1], ['expired']]);
   });
 
-  it('agree that a group was left while they were apart', async () => {
+  it('agree that a group was left while they were disconnected', async () => {
     for (const group of ['sk.r.g.left', 'sk.r.g.again']) spoke.join(DESK, group);
     await settled();
     await cut();
@@ -109,14 +109,14 @@ describe('a hub and its spoke', () => {
     expect(taken).toEqual([2]);
   });
 
-  it('leave the mistake of joining what is no group with whoever made it', async () => {
+  it('fail only the caller that joins an invalid group', async () => {
     spoke.send(controlEnvelope({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
     while (spoke.connected) await turn();
     await settled();
     expect(() => spoke.join(DESK, 'workers')).toThrow(/cannot join workers: it is not a group/);
   });
 
-  it('acknowledge each other when both have all under way that they may', async () => {
+  it('do not deadlock when both send windows are full', async () => {
     const desks = [1, 2, 3].map((n) => `${DESK}-${n}`);
     for (const desk of desks) spoke.attach(desk, () => taken.push(0) > 0);
     hub.attach(CENTRE, () => taken.push(0) > 0);

@@ -17,8 +17,8 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-describe('hosts of one home', () => {
-  it('have every durable message exactly once, whichever of them is killed under load', async ({ annotate }) => {
+describe('hosts that share a state directory', () => {
+  it('handle every durable message exactly once, whichever of them is killed under load', async ({ annotate }) => {
     await annotate('starts and kills real processes');
     let first = await start('first'); // it is the hub
     let second = await start('second');
@@ -36,7 +36,7 @@ describe('hosts of one home', () => {
     expect([await report(first), await report(second)]).toMatchObject([{ dead: [] }, { dead: [] }]);
   });
 
-  it('lose nothing when both change their keys while messages are on the way', async ({ annotate }) => {
+  it('lose no in-flight message when both rotate their keys', async ({ annotate }) => {
     await annotate('starts real processes');
     const [first, second] = [await start('first'), await start('second')];
     const from = Date.now() + 50;

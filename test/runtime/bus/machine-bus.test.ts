@@ -10,7 +10,7 @@ import { CHILD, HUB, member, nameOf, say } from './terms.ts';
 
 const WAITING = 16 * 256; // for more turns than the change takes
 
-it('believes what it had let in as the hub, also when it is a spoke by the time that it is handed over', async () => {
+it('messages that a host admitted as the hub still verify after it becomes a spoke', async () => {
   const sockets = mkdtempSync(join(tmpdir(), 'skein-machine-'));
   const register = new SqliteRegister({ path: join(sockets, 'register.db'), realm: 'r' });
   const shared = { now: Date.now, onUndelivered: () => {} };

@@ -60,7 +60,7 @@ class Notes implements Actor {
   }
 }
 
-async function opens(name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> {
+async function startHost(name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> {
   const host = await openHost({ realm: REALM, name, home, rooms: [() => new Notes(name)], ...more });
   opened.push(host);
   return host;
@@ -70,56 +70,56 @@ async function until(done: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await done())) await after(POLL_MS);
 }
 
-const kept = (host: OpenHost): Promise<unknown> => host.ask('notes', null);
+const noteCount = (host: OpenHost): Promise<unknown> => host.ask('notes', null);
 
-describe('hosts of one home', () => {
-  it('find each other, go on when the hub leaves, and answer for what they committed', async () => {
-    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+describe('hosts that share a state directory', () => {
+  it('discover each other, survive the hub leaving, and answer queries for committed records', async () => {
+    const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     await b.say(Give, { from: 0, count: 50, to: c.address });
-    await until(async () => (await kept(c)) === 50);
+    await until(async () => (await noteCount(c)) === 50);
     await opened.shift()!.close();
     await c.say(Give, { from: 0, count: 50, to: b.address });
-    await until(async () => (await kept(b)) === 50);
+    await until(async () => (await noteCount(b)) === 50);
     const found = await c.find({ room: 'notes', table: 'note', text: 'note 7', limit: 10 });
     expect(found.records.map(({ key }) => key)).toEqual(['17', '27', '37', '47', '7']);
     expect(a.address).not.toBe(b.address);
   });
 
-  it('hear an agent through the host that it trusts, and through no other', async () => {
-    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
-    const say = (by: OpenHost, text: string): void => {
+  it("accept an agent's messages only through the host that it has authorized", async () => {
+    const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
+    const sendText = (by: OpenHost, text: string): void => {
       const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: allHosts(REALM) };
       by.bus.send(makeEnvelope(Say, { n: 1, text }, spoken));
     };
     await b.member!.speakFor(AGENT);
-    say(c, 'false');
-    say(b, 'true');
+    sendText(c, 'false');
+    sendText(b, 'true');
     await until(() => heard.length >= 3);
     expect(heard.toSorted()).toEqual(['a agent true', 'b agent true', 'c agent true']);
     expect(a.member!.members.ring.list().map(({ member }) => member)).toContain(AGENT);
     await c.member!.speakFor(AGENT); // it moved: another host, another key
-    say(c, 'moved');
+    sendText(c, 'moved');
     await until(() => heard.length >= 6);
     expect(heard.slice(3).toSorted()).toEqual(['a agent moved', 'b agent moved', 'c agent moved']);
   });
 
-  it.each(['b', 'a'])('hear nothing more of %s once its key was revoked, hub or not, and go on among themselves', async (out) => {
-    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+  it.each(['b', 'a'])('reject messages from %s once its key is revoked, and keep communicating with each other', async (out) => {
+    const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     const revoked = out === 'a' ? a : b;
     const other = out === 'a' ? b : a;
     await revoked.say(Give, { from: 0, count: 1, to: c.address });
-    await until(async () => (await kept(c)) === 1);
+    await until(async () => (await noteCount(c)) === 1);
     await c.member!.members.revoke(revoked.address);
     await after(100); // twice as long as any host takes to read on
     await revoked.say(Give, { from: 100, count: 5, to: c.address });
     await other.say(Give, { from: 1, count: 20, to: c.address });
-    await until(async () => ((await kept(c)) as number) >= 21);
-    expect(await kept(c)).toBe(21);
+    await until(async () => ((await noteCount(c)) as number) >= 21);
+    expect(await noteCount(c)).toBe(21);
   });
 
-  it('hear a revoked agent nowhere, also where the hub speaks for it, until it is let in again', async () => {
-    const [hub, b] = [await opens('a'), await opens('b')];
-    const say = (source: string, text: string): void =>
+  it("reject a revoked agent's messages, even through the hub, until it is readmitted", async () => {
+    const [hub, b] = [await startHost('a'), await startHost('b')];
+    const sendText = (source: string, text: string): void =>
       hub.bus.send(
         makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience: allHosts(REALM) }),
       );
@@ -128,18 +128,18 @@ describe('hosts of one home', () => {
     await hub.member!.members.refresh();
     const revokedBy = Date.now() + 2; // clocks of hosts are rounded, each by itself
     await until(() => Date.now() > revokedBy);
-    say(AGENT, 'revoked');
-    say(hub.address, 'last');
+    sendText(AGENT, 'revoked');
+    sendText(hub.address, 'last');
     await until(() => heard.filter((one) => one.endsWith('last')).length === 2);
     expect(heard).toHaveLength(2);
     await hub.member!.speakFor(AGENT);
     await b.member!.members.refresh();
-    say(AGENT, 'back');
+    sendText(AGENT, 'back');
     await until(() => heard.length === 4);
   });
 
-  it('revoke every key of a member: one that it hands over to meanwhile, and one that it gave up for a later day', async () => {
-    const [a, b] = [(await opens('a')).member!.members, (await opens('b')).member!.members];
+  it('revoke all keys of a member, including a concurrent successor and one scheduled for revocation', async () => {
+    const [a, b] = [(await startHost('a')).member!.members, (await startHost('b')).member!.members];
     const [first, next] = [
       new SeedSigner(new Uint8Array(32).fill(1), crypto),
       new SeedSigner(new Uint8Array(32).fill(2), crypto),
@@ -155,9 +155,9 @@ describe('hosts of one home', () => {
     expect([first, next].map(({ id }) => a.ring.keyAt(id, later - 1)?.state)).toEqual(['revoked', 'revoked']);
   });
 
-  it('halt by rule when one of them brings a risky message that asked no gate', async () => {
+  it('halt automatically when one of them sends a risky message that bypassed the policy gate', async () => {
     const desk: Actor = { name: 'desk', recordVersion: 1, contracts: [Risk], load() {}, handle() {}, query: () => null };
-    const [a, b] = [await opens('a', { rooms: [() => desk] }), await opens('b', { contracts: [Risk] })];
+    const [a, b] = [await startHost('a', { rooms: [() => desk] }), await startHost('b', { contracts: [Risk] })];
     const spoken = { id: newId(), source: b.address, time: Date.now(), subject: '', audience: a.address };
     b.bus.send(makeEnvelope(Risk, { n: 1 }, spoken));
     const halts = new HaltRegister({ path: join(home, 'halt.db') });
@@ -167,8 +167,8 @@ describe('hosts of one home', () => {
     halts.close();
   });
 
-  it('halt by rule when one that belongs to them signs for somebody else, though their bus refused it', async () => {
-    const a = await opens('a', { contracts: [Stop] });
+  it('halt automatically when a member impersonates another sender, although the bus refused the message', async () => {
+    const a = await startHost('a', { contracts: [Stop] });
     const halts = new HaltRegister({ path: join(home, 'halt.db') });
     const { ring } = a.member!.members;
     const [host, contracts] = ['eeeeeeeeeeee', new ContractRegistry()];

@@ -1,3 +1,3 @@
 import { movesConformance } from '../../core/ports/moves.ts';
 
-movesConformance('between the hosts of a home', () => ({}));
+movesConformance('between hosts that share a state directory', () => ({}));

@@ -61,7 +61,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-function joins(of: Member, more: Partial<SocketBusOptions & { hub: string }> = {}): SocketSpoke {
+function connectSpoke(of: Member, more: Partial<SocketBusOptions & { hub: string }> = {}): SocketSpoke {
   const spoke = new SocketSpoke({
     identity: of.identity,
     hub: nameOf(HUB),
@@ -78,7 +78,7 @@ async function until(done: () => boolean): Promise<void> {
   while (!done()) await after(POLL_MS);
 }
 
-function speaking(...contracts: readonly Parameters<ContractRegistry['add']>[0][]): Partial<SocketIdentity> {
+function withContracts(...contracts: readonly Parameters<ContractRegistry['add']>[0][]): Partial<SocketIdentity> {
   const registry = new ContractRegistry();
   for (const each of contracts) registry.add(each);
   return { contracts: registry };
@@ -88,10 +88,10 @@ const stop = (source: string): Envelope =>
   makeEnvelope(Stop, { why: 'test' }, { id: newId(), source, time: Date.now(), subject: 'test', audience: nameOf(HUB) });
 
 describe('the hub of a socket bus', () => {
-  it('refuses a host that nobody admitted, with a reason that both hear, and serves the others', async () => {
+  it('refuses a host that was not admitted, reporting the reason on both sides', async () => {
     const why: Refusal[] = [];
-    joins(member(STRANGER), { onBroken: (refusal) => why.push(refusal) }).send(say(nameOf(STRANGER), nameOf(HUB), 1));
-    const good = joins(member(CHILD));
+    connectSpoke(member(STRANGER), { onBroken: (refusal) => why.push(refusal) }).send(say(nameOf(STRANGER), nameOf(HUB), 1));
+    const good = connectSpoke(member(CHILD));
     good.send(say(nameOf(CHILD), nameOf(HUB), 2));
     await until(() => heard.length === 1 && why.length > 0);
     expect(broken[0]!.refusal).toMatchObject({ reason: 'bad-signature', detail: expect.stringContaining('an unknown host') });
@@ -99,22 +99,22 @@ describe('the hub of a socket bus', () => {
     expect(heard.map(({ source }) => source)).toEqual([nameOf(CHILD)]);
   });
 
-  it('refuses the session with a host whose contract of the same version means something else', async () => {
+  it('refuses a host that defines the same contract version differently', async () => {
     const fields = Type.Object({ n: Type.String(), text: Type.String() }, { additionalProperties: false });
     const changed = defineContract('test.event.say.v1', fields, { durability: 'ephemeral' });
-    joins(member(CHILD, speaking(changed, Stop)));
+    connectSpoke(member(CHILD, withContracts(changed, Stop)));
     await until(() => broken.length > 0);
     expect(broken[0]!.refusal.detail).toMatch(/test\.event\.say\.v1 minor 0 has hash/);
   });
 
-  it('is met only by its own name: a spoke that means another host gets no session', async () => {
-    joins(member(CHILD), { hub: nameOf(OTHER) });
+  it('gives no session to a spoke that expects a different hub', async () => {
+    connectSpoke(member(CHILD), { hub: nameOf(OTHER) });
     await until(() => broken.length > 0);
     expect(broken[0]!.refusal.reason).toBe('not-for-me');
   });
 
-  it('reads what a newer minor version says without what it does not know, and counts that', async () => {
-    const newer = joins(member(CHILD, speaking(SayMore, Stop)));
+  it('strips and counts unknown fields from a newer minor version', async () => {
+    const newer = connectSpoke(member(CHILD, withContracts(SayMore, Stop)));
     const spoken = { id: newId(), source: nameOf(CHILD), time: Date.now(), subject: 'test', audience: nameOf(HUB) };
     newer.send(makeEnvelope(SayMore, { n: 5, text: 'x', loud: true }, spoken));
     await until(() => heard.length === 1);
@@ -124,7 +124,7 @@ describe('the hub of a socket bus', () => {
     expect(hub.verify(heard[0]!, false)).toMatchObject({ reason: 'bad-signature' }); // handed in from elsewhere
   });
 
-  it('is understood when it says why it cuts one that it has met', async () => {
+  it('tells a spoke why it closes the connection after the handshake', async () => {
     const [here, there] = duplexPair().map((end) => Object.assign(end, { bytesRead: 0 }));
     const options = { path, now: Date.now, onUndelivered() {} };
     const on = { onFirstHandshake() {}, onKeyRenewed() {}, onFrame() {} };
@@ -141,9 +141,9 @@ describe('the hub of a socket bus', () => {
     expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host reported: no place' }, nameOf(HUB), true]);
   });
 
-  it('refuses what a host says for another one, tells it so, and cuts it when it goes on', async () => {
-    const liar = joins(member(CHILD));
-    const honest = joins(member(OTHER));
+  it('refuses messages with a spoofed sender, and disconnects a host that keeps sending them', async () => {
+    const liar = connectSpoke(member(CHILD));
+    const honest = connectSpoke(member(OTHER));
     for (let n = 0; n < 20; n++) liar.send(say(nameOf(OTHER), nameOf(HUB), n));
     await until(() => broken.length > 0 && undelivered.length > 0);
     expect(broken[0]).toMatchObject({ peer: nameOf(CHILD), refusal: { reason: 'bad-signature' } });
@@ -153,8 +153,8 @@ describe('the hub of a socket bus', () => {
     expect(heard[0]!.data).toMatchObject({ n: 100 });
   });
 
-  it('lets a host speak for an agent by its certificate, and not without one', async () => {
-    const without = joins(member(CHILD));
+  it('lets a host send on behalf of an agent only with its certificate', async () => {
+    const without = connectSpoke(member(CHILD));
     without.send(say(AGENT, nameOf(HUB), 1));
     await until(() => undelivered.length === 1);
     expect(undelivered[0]!.detail).toContain('presented no certificate');
@@ -163,12 +163,12 @@ describe('the hub of a socket bus', () => {
     const from = Date.now() - 1000;
     const delegation = { agent: AGENT, host: nameOf(CHILD), kinds: ['event'], from, until: from + 60_000 } as const;
     const certificate = issueCertificate(delegation, own.keys.signer(AGENT, Date.now()));
-    joins({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(say(AGENT, nameOf(HUB), 2));
+    connectSpoke({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(say(AGENT, nameOf(HUB), 2));
     await until(() => heard.length === 1);
     expect(heard[0]).toMatchObject({ source: AGENT, data: { n: 2 } });
   });
 
-  it('hears an agent whose certificate is here before the word that it was let in', async () => {
+  it('accepts an agent whose certificate arrives before its admission record', async () => {
     const [own, { identity, ring }] = [member(CHILD), member(HUB)];
     const [agent, from] = [`${AGENT}-new`, Date.now() - 1000];
     const key = own.keys.signer(agent, from);
@@ -182,7 +182,7 @@ describe('the hub of a socket bus', () => {
     hub = new SocketHub({ identity: { ...identity, refresh }, path, now: Date.now, onUndelivered: () => {} });
     await hub.listen();
     hub.attach(nameOf(HUB), (envelope) => heard.push(envelope) > 0);
-    const spoke = joins({ ...own, identity: { ...own.identity, certificates: () => certificates } });
+    const spoke = connectSpoke({ ...own, identity: { ...own.identity, certificates: () => certificates } });
     await until(() => spoke.connected);
     log.push(admitMember({ member: agent, from, until: from + 60_000, key }, root));
     certificates.push(issueCertificate(delegation, key));
@@ -194,11 +194,11 @@ describe('the hub of a socket bus', () => {
     expect(heard).toMatchObject(numbers.map((n) => ({ data: { n } })));
   });
 
-  it('hears an agent that has to sign itself, and gives its signature to whoever gets the message', async () => {
+  it('accepts a message that the agent must sign itself, and passes the signature to the receiver', async () => {
     const far: Envelope[] = [];
-    const receiver = joins(member(OTHER));
+    const receiver = connectSpoke(member(OTHER));
     receiver.attach(nameOf(OTHER), (envelope) => receiver.verify(envelope, false) === null && far.push(envelope) > 0);
-    const sender = joins(member(CHILD));
+    const sender = connectSpoke(member(CHILD));
     sender.send(stop(AGENT));
     sender.send({ ...stop(AGENT), audience: nameOf(OTHER) });
     await until(() => heard.length === 1 && far.length === 1);
@@ -209,15 +209,15 @@ describe('the hub of a socket bus', () => {
       signer: (name: string, at: number) => mute.keys.signer(name === AGENT ? nameOf(CHILD) : name, at),
     };
     sender.close();
-    joins({ ...mute, identity: wrong }).send(stop(AGENT));
+    connectSpoke({ ...mute, identity: wrong }).send(stop(AGENT));
     await until(() => undelivered.length > 0);
     expect(undelivered[0]!.detail).toContain(`${nameOf(CHILD)} signed a message of ${AGENT}`);
   });
 
-  it('cuts a connection that brings a recorded frame, also one from before it started again, or a frame before hello', async () => {
+  it('closes a connection that replays a frame, even across a restart, or sends one before the handshake', async () => {
     let ahead = 0;
     const now = (): number => Date.now() + ahead;
-    const starts = async (): Promise<void> => {
+    const restartHub = async (): Promise<void> => {
       await hub.close();
       const identity = member(HUB).identity;
       hub = new SocketHub({
@@ -246,30 +246,30 @@ describe('the hub of a socket bus', () => {
     const other = join(directory, 'between.sock');
     between.listen(other);
     await once(between, 'listening');
-    await starts();
-    const spoke = joins(member(CHILD, { frames: 'signature' }), { path: other, now });
+    await restartHub();
+    const spoke = connectSpoke(member(CHILD, { frames: 'signature' }), { path: other, now });
     let told = 0;
-    const tells = async (): Promise<void> => {
+    const deliverNext = async (): Promise<void> => {
       const n = ++told;
       spoke.send({ ...say(nameOf(CHILD), nameOf(HUB), n), time: now() });
       await until(() => heard.some(({ data }) => (data as { n: number }).n === n));
     };
     let over: Socket | null = null;
     /** The bytes of one message on a new connection, after what a connection says of itself. */
-    const says = async (): Promise<Buffer> => {
+    const deliverAfterReconnect = async (): Promise<Buffer> => {
       await until(() => line !== over && spoke.connected);
       over = line;
-      await tells();
+      await deliverNext();
       recorded.length = 0;
-      await tells();
+      await deliverNext();
       return Buffer.concat(recorded);
     };
-    const frame = await says();
+    const frame = await deliverAfterReconnect();
     line!.write(frame);
     await until(() => broken.length === 1);
     expect(broken[0]!.refusal.reason).toBe('duplicate');
-    await starts();
-    await says();
+    await restartHub();
+    await deliverAfterReconnect();
     line!.write(frame);
     await until(() => broken.length === 2);
     expect(broken[1]!.refusal).toMatchObject({
@@ -290,7 +290,7 @@ describe('the hub of a socket bus', () => {
     expect(heard).toHaveLength(before);
   });
 
-  it('renews a session before it is over, and messages go on; ends a connection that never says hello', async ({ annotate }) => {
+  it('renews a session before it expires, and closes a connection that never starts the handshake', async ({ annotate }) => {
     await annotate('waits for the second in which sessions are looked at');
     await hub.close();
     let ahead = 0;
@@ -314,7 +314,7 @@ describe('the hub of a socket bus', () => {
       // At the reply: what is said after it arrives behind the end of the handshake, so no clock jumps in the middle of one.
       agree: (secretKey, publicKey) => ((handshakes += 1), identity.crypto.agree(secretKey, publicKey)),
     };
-    const spoke = joins({ ...member(CHILD), identity: { ...identity, crypto: counted } }, { now });
+    const spoke = connectSpoke({ ...member(CHILD), identity: { ...identity, crypto: counted } }, { now });
     for (let round = 1; round <= 2; round++) {
       await until(() => handshakes === round);
       spoke.send({ ...say(nameOf(CHILD), nameOf(HUB), round), time: now() });

@@ -112,9 +112,7 @@ describe('the bus between processes', () => {
     expect(undelivered).toEqual([]);
   });
 
-  it('hears control while a receiver in another process refuses bulk, and sends it no more than a turn ahead', async ({
-    annotate,
-  }) => {
+  it('delivers control messages while a remote receiver applies backpressure to bulk messages', async ({ annotate }) => {
     await annotate('starts a real process');
     const child = await start();
     order(child, { do: 'room', room: 0 });
@@ -128,9 +126,7 @@ describe('the bus between processes', () => {
     expect((await reported(child)).filter((each) => each >= 0 && each < 5000)).toEqual(Array.from({ length: 2000 }, (_, i) => i));
   });
 
-  it('tells a sender in another process that its receiver does not keep up, and loses nothing of what it sends as it may', async ({
-    annotate,
-  }) => {
+  it('signals backpressure to a remote sender, which loses nothing if it complies', async ({ annotate }) => {
     await annotate('starts a real process');
     const child = await start();
     const SLOW = 'sk.r.q.slow';
@@ -147,7 +143,7 @@ describe('the bus between processes', () => {
     expect(heard.map(n)).toEqual(Array.from({ length: COUNT }, (_, i) => i));
   });
 
-  it('gives what a killed member of a pool had not taken to another one, and loses nothing of an address', async ({
+  it("redelivers a killed pool member's pending messages to another member, and loses no direct message", async ({
     annotate,
   }) => {
     await annotate('starts and kills real processes');
@@ -170,9 +166,7 @@ describe('the bus between processes', () => {
     expect((await own()).filter((each) => expected.includes(each))).toEqual(expected);
   });
 
-  it('goes on after the hub was gone, with what was sent meanwhile, and tells the sender what could not be delivered', async ({
-    annotate,
-  }) => {
+  it('delivers buffered messages after a hub outage, and reports undeliverable ones to the sender', async ({ annotate }) => {
     await annotate('starts a real process');
     const child = await start();
     await hub.close();
@@ -190,7 +184,7 @@ describe('the bus between processes', () => {
     expect(told).toMatchObject({ undelivered: 8, refusal: { reason: 'expired' } });
   });
 
-  it('refuses to listen where another process does, and replaces what a dead one left', async () => {
+  it('refuses a socket that another process listens on, but replaces a stale one', async () => {
     await expect(makeHub().listen()).rejects.toThrow(/another process listens/);
     await hub.close();
     writeFileSync(path, ''); // nobody answers at it, as at the socket of a process that was killed
@@ -199,7 +193,7 @@ describe('the bus between processes', () => {
     expect(lstatSync(path).isSocket()).toBe(true);
   });
 
-  it('ends a connection that does not speak frames, with a reason, and serves the others', async () => {
+  it('closes only the connection that sends malformed frames, with a reason', async () => {
     const broken: Refusal[] = [];
     await hub.close();
     hub = new SocketHub({
@@ -261,7 +255,7 @@ function readFrames(peer: Socket, onFrame: (envelopes: readonly Envelope[]) => v
 }
 
 describe('frames over a connection', () => {
-  it('leave one in the memory of the socket when nobody reads, whatever is pushed, and come all when somebody does', async () => {
+  it('are buffered in the socket one at a time while the peer is paused, and all arrive when it resumes', async () => {
     const server = createServer();
     const other = join(directory, 'slow.sock');
     server.listen(other);
@@ -294,13 +288,13 @@ describe('frames over a connection', () => {
     server.close();
   });
 
-  it('send again what was not acknowledged when the connection ended, first and in order, on the next one', async () => {
+  it('are resent first and in order after a reconnect if they were unacknowledged', async () => {
     const server = createServer();
     const other = join(directory, 'cut.sock');
     server.listen(other);
     await once(server, 'listening');
     const outgoing = outgoingOf();
-    const hear = async (acknowledge: number, enough: number): Promise<number[]> => {
+    const receiveFrames = async (acknowledge: number, enough: number): Promise<number[]> => {
       const accepted = once(server, 'connection');
       const socket = connect(other);
       const [peer] = (await accepted) as [Socket];
@@ -314,9 +308,9 @@ describe('frames over a connection', () => {
       return got;
     };
     for (let i = 0; i < 300; i++) outgoing.push(say(PARENT, CHILD, i)); // frames of 256 and 44
-    expect(await hear(1, 299)).toEqual(Array.from({ length: 300 }, (_, i) => i).filter((i) => i !== 3));
+    expect(await receiveFrames(1, 299)).toEqual(Array.from({ length: 300 }, (_, i) => i).filter((i) => i !== 3));
     for (let i = 300; i < 310; i++) outgoing.push(say(PARENT, CHILD, i));
-    expect(await hear(2, 53)).toEqual(Array.from({ length: 53 }, (_, i) => 257 + i));
+    expect(await receiveFrames(2, 53)).toEqual(Array.from({ length: 53 }, (_, i) => 257 + i));
     expect(outgoing.size).toBe(0);
     server.close();
   });

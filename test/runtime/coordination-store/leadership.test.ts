@@ -54,7 +54,7 @@ function contend(seed: string): readonly Told[] {
 }
 
 describe('a lease in the register', () => {
-  it('has one holder at a time, with a token that grows with every new one, and is always taken up again', () => {
+  it('has one holder at a time and an increasing fencing token, and is always reacquired', () => {
     let changes = 0;
     for (let seed = 0; seed < 15; seed++) {
       const told = contend(`lead ${seed}`);
@@ -69,7 +69,7 @@ describe('a lease in the register', () => {
     expect(changes).toBeGreaterThan(20);
   });
 
-  it('is held by one at a time while others die, give it back or hear nothing, and goes on to the next', () => {
+  it('passes to one new holder when its holder crashes, releases it or is partitioned', () => {
     for (let seed = 0; seed < 15; seed++) {
       const timeline = new Timeline();
       const random = seededRandom(`held ${seed}`);

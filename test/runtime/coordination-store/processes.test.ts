@@ -35,7 +35,7 @@ describe('a register shared by processes', () => {
     expect(() => new SqliteRegister({ path, realm: 'r' })).toThrow(RegisterError);
   });
 
-  it('keeps realms apart', async () => {
+  it('isolates realms from each other', async () => {
     const [r, s] = ['r', 's'].map((realm) => new SqliteRegister({ path: join(directory, 'register.db'), realm }));
     await new Promise((resolve) => r!.swap('k', 0, 'of r', resolve));
     const entry = await new Promise((resolve) => s!.read('k', (_, found) => resolve(found)));
@@ -44,7 +44,7 @@ describe('a register shared by processes', () => {
     expect(entry).toBeNull();
   });
 
-  it('answers what it could not do any more when it is closed', async () => {
+  it('fails pending and later calls as unavailable when it is closed', async () => {
     const register = new SqliteRegister({ path: join(directory, 'register.db'), realm: 'r' });
     const codes: (string | undefined)[] = [];
     register.swap('k', 0, 'v', (error) => codes.push(error?.code));

@@ -50,7 +50,7 @@ function history(
   return operations;
 }
 
-const judged = (
+const checkHistory = (
   operations: readonly RegisterOperation[],
 ): ReturnType<typeof checkLinearizability<unknown, RegisterInput, RegisterOutput>> =>
   checkLinearizability(registerModel, operations);
@@ -104,14 +104,14 @@ describe('the simulated register', () => {
     for (let seed = 0; seed < 200; seed++) {
       const operations = history(`register ${seed}`);
       unanswered += operations.filter(({ returned }) => returned === null).length;
-      const result = judged(operations);
+      const result = checkHistory(operations);
       expect(result.verdict, result.verdict === 'violation' ? explainViolation(result.violation) : `seed ${seed}`).toBe('ok');
     }
     expect(unanswered).toBeGreaterThan(100);
   });
 
-  it.each(PLANTS)('is judged: %s is caught within 100 seeds', (_bug, plant) => {
-    const caught = Array.from({ length: 100 }, (_, seed) => judged(history(`register ${seed}`, plant)).verdict);
+  it.each(PLANTS)('fails the linearizability check within 100 seeds with the planted bug %s', (_bug, plant) => {
+    const caught = Array.from({ length: 100 }, (_, seed) => checkHistory(history(`register ${seed}`, plant)).verdict);
     expect(caught).toContain('violation');
   });
 });

@@ -34,5 +34,5 @@ describe.skipIf(!hasNats)('the bus over NATS (needs nats-server)', () => {
     await buses.dispose();
     vi.useRealTimers();
   });
-  busConformance('hosts and their lines', buses.make);
+  busConformance('NATS', buses.make);
 });

@@ -64,13 +64,13 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server), on
 });
 
 describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server), on one server', () => {
-  it('repeats a write that the server turns down because another one is in flight', async () => {
+  it('retries a write that the server rejects because another one is in flight', async () => {
     const register = await openRegister(await serverWith(''));
     vi.spyOn(register.client.records, 'publish').mockRejectedValueOnce(Object.assign(new Error('in flight'), { code: 10164 }));
     expect(await swap(register, 'key', 0, 'value')).toMatchObject({ ok: true });
   });
 
-  it('says that three copies need three servers', async () => {
+  it('reports that three replicas need three servers', async () => {
     await expect(openRegister({ servers: await serverWith(''), copies: 3 })).rejects.toThrow(/copies: 3 needs that many/);
   });
 

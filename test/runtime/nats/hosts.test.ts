@@ -48,7 +48,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
 
   movesConformance('over a server', () => ({ nats: server.url }));
 
-  it('agree in one order that fits every answer, with one of them and the server killed', async ({ annotate }) => {
+  it('stay linearizable when one host and the server are killed', async ({ annotate }) => {
     await annotate('starts three real processes, and a server twice');
     let back = Infinity;
     const began = process.hrtime.bigint();
@@ -80,7 +80,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     }
   });
 
-  it('share work as shards, and go on with what one of them held when it died', async () => {
+  it('share work as shards and take over the work of a crashed host', async () => {
     const open: Shard[] = [];
     const shard = async (name: string, work: ShardPlan['work'] = {}): Promise<Shard> => {
       const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 200 };
@@ -99,7 +99,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     for (const each of open) await each.close();
   });
 
-  it('have every durable message exactly once, whichever of them is killed, and the server too', async ({ annotate }) => {
+  it('handle every durable message exactly once when any host or the server is killed', async ({ annotate }) => {
     await annotate('starts and kills real processes');
     const east = await start('east');
     let west = await start('west');

@@ -46,7 +46,7 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     query: () => null,
   });
 
-  const opens = async (name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> => {
+  const startHost = async (name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> => {
     const home = join(directory, name);
     mkdirSync(home);
     if (opened.length > 0) copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
@@ -54,41 +54,41 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     opened.push(host);
     return host;
   };
-  const say = (by: OpenHost, audience: string, text: string, source = by.address): void =>
+  const sendText = (by: OpenHost, audience: string, text: string, source = by.address): void =>
     by.bus.send(makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience }));
   const until = async (done: () => boolean): Promise<void> => {
     while (!done()) await after(POLL_MS);
   };
 
-  it('hear each other and their agents, and nothing more of one whose key was revoked', async () => {
-    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+  it("accept messages from each other and their agents until the sender's key is revoked", async () => {
+    const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     // A group is those who are in it when something is said; who hears b has told it what he joined.
-    for (const { address } of [a, c]) say(b, address, 'met');
+    for (const { address } of [a, c]) sendText(b, address, 'met');
     await until(() => heard.length === 2);
     heard.length = 0;
     await b.member!.speakFor(AGENT);
-    for (const { address } of [a, b]) say(c, address, 'false', AGENT); // c showed no certificate of it
-    say(b, allHosts(REALM), 'true', AGENT);
+    for (const { address } of [a, b]) sendText(c, address, 'false', AGENT); // c showed no certificate of it
+    sendText(b, allHosts(REALM), 'true', AGENT);
     await until(() => heard.length >= 3);
     expect(heard.toSorted()).toEqual(['a true', 'b true', 'c true']);
     await a.member!.members.revoke(b.address);
     await c.member!.members.refresh();
-    say(b, c.address, 'revoked');
-    say(a, c.address, 'goes on');
+    sendText(b, c.address, 'revoked');
+    sendText(a, c.address, 'goes on');
     await until(() => heard.length >= 4);
-    say(a, c.address, 'and on');
+    sendText(a, c.address, 'and on');
     await until(() => heard.length >= 5);
     expect(heard.slice(3)).toEqual(['c goes on', 'c and on']);
   });
 
-  it('show nobody else what they say and agree on, and take nothing that is said to them again', async () => {
+  it('encrypt their messages and shared state, and reject replays', async () => {
     const seen: Msg[] = [];
     const stranger = await NatsClient.open(server.url);
     stranger.connection.subscribe('>', { callback: (_, message) => void seen.push(message) });
     await stranger.connection.flush();
-    const [a, b] = [await opens('a'), await opens('b')];
+    const [a, b] = [await startHost('a'), await startHost('b')];
     await b.adopt(AGENT);
-    say(a, b.address, 'a plain secret');
+    sendText(a, b.address, 'a plain secret');
     await until(() => heard.length === 1);
     const all = seen.map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`).join('\n');
     expect(all).toContain(`sk.${REALM}.h.${b.address.slice(-12)}`); // it did hear them
@@ -96,23 +96,23 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     for (const { subject, data, reply } of seen.filter((each) => each.subject.startsWith('sk.')))
       stranger.connection.publish(subject, data, reply === undefined ? {} : { reply });
     await stranger.close();
-    say(a, b.address, 'the next one');
+    sendText(a, b.address, 'the next one');
     await until(() => heard.length >= 2);
     expect(heard).toEqual(['b a plain secret', 'b the next one']);
   });
 
-  it('go on with their own work while the server is away, and can be closed', async () => {
-    const [a, b] = [await opens('a'), await opens('b')];
+  it('continue local work and can be closed during a server outage', async () => {
+    const [a, b] = [await startHost('a'), await startHost('b')];
     await server.kill();
-    say(a, b.address, 'into the dark');
+    sendText(a, b.address, 'into the dark');
     await a.say(Say, { n: 2, text: 'still at work' });
     await a.close();
     await b.close();
     expect(heard).toEqual(['a still at work']);
   });
 
-  it('let nobody in without the key of the realm, the token of the server, or a name of its own', async () => {
-    await opens('a');
+  it("refuse a host without the realm's key, the server's token or a unique name", async () => {
+    await startHost('a');
     const home = join(directory, 'stranger');
     const plan = { realm: REALM, name: 'x', home, rooms: [() => notes('x')] };
     await expect(openHost({ ...plan, nats: server.url })).rejects.toThrow(

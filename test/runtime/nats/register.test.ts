@@ -22,7 +22,7 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', (
   });
 
   /** The server went away, or came back. */
-  const turned = (): Promise<void> =>
+  const nextConnectionChange = (): Promise<void> =>
     new Promise((resolve) => {
       const end = client.follow(() => resolve(end()));
     });
@@ -50,7 +50,7 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', (
     return { ...bench, client: () => registerDirectory(bench.client()) };
   });
 
-  it('have room for new keys as long as not all have a value, and say when there is none', async () => {
+  it('reuses the capacity of deleted keys and reports a full register', async () => {
     const register = new NatsRegister({ client, realm: 'small', secret: new Uint8Array(32), owner: 'test', crypto, keysMax: 5 });
     register.watch('', () => {}); // as every host does, for who belongs
     const revisions: number[] = [];
@@ -67,19 +67,19 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', (
     register.close();
   });
 
-  it('keep every swap that was answered over a server that is killed, are told while it is away, and are watched on', async () => {
+  it('keeps acknowledged writes and watchers across a server crash', async () => {
     const bench = registers();
     const [a, b] = [bench.client(), bench.client()];
     const told: RegisterChange[] = [];
     b.watch('lead', (change) => told.push(change));
     const before = await swap(a, 'lead', 0, 'before');
     await bench.settle();
-    await Promise.all([turned(), server.kill()]);
+    await Promise.all([nextConnectionChange(), server.kill()]);
     await expect(read(a, 'lead')).rejects.toMatchObject({
       code: 'unavailable',
       message: expect.stringContaining('is unreachable'),
     });
-    await Promise.all([turned(), server.run()]);
+    await Promise.all([nextConnectionChange(), server.run()]);
     expect(await read(a, 'lead')).toMatchObject({ value: 'before' });
     const after = await swap(a, 'lead', before.ok ? before.revision : 0, 'after');
     expect(after.ok && before.ok && after.revision > before.revision).toBe(true);

@@ -41,7 +41,7 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
     rmSync(directory, { recursive: true });
   });
 
-  it.for(SEEDS)('loses nothing and does nothing twice, with the seed %i', async (seed, { annotate }) => {
+  it.for(SEEDS)('neither loses nor duplicates work, with the seed %i', async (seed, { annotate }) => {
     await annotate('kills, cuts and hangs real processes');
     for (const name of HOSTS) await start(name);
     const random = seededRandom(`storm ${seed}`);

@@ -28,7 +28,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
     }
   });
 
-  it('tells data that the server refuses from other failures', async () => {
+  it('distinguishes data that the server rejects from other failures', async () => {
     const database = await open(await server().createDatabase());
     const states = ['22021', '23505', '27000', '44000', '54000', 'P0001', '42501', '40001', '53100', '57014'];
     const raise = (state) => database.query(`DO $$ BEGIN RAISE SQLSTATE '${state}'; END $$`).catch(({ isRefusal }) => isRefusal);

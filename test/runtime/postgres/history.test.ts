@@ -104,7 +104,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     expect(pages.map(({ entries, inputs }) => entries.length + inputs.length)).toEqual([1, 0, 1, 0]);
   });
 
-  it('the window of the journal is bounded, and the gap is named', async () => {
+  it("the journal's retention window is bounded, and discarded inputs are reported as a gap", async () => {
     const { host, lives } = await filled(1500, 'window');
     await indexHistory(database, host, { windowBytesMax: 100_000 });
     const [{ commits, gaps }] = await lives();

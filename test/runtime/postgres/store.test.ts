@@ -53,7 +53,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   storeConformance('a logical host', bench);
   recordsConformance('a logical host', bench);
 
-  it('a former holder commits nothing, and cannot reopen without the lease', async () => {
+  it('a former lease holder can neither commit nor reopen the store', async () => {
     const place = { database, ...newHost() };
     let lease = 'old';
     const [old, next] = ['old', 'next'].map((who) => new PostgresStore({ ...place, mayOpen: async () => lease === who }));
@@ -82,7 +82,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       return stores;
     }
 
-    it('share one transaction, except a former holder of one of them', async () => {
+    it('share one transaction, which excludes a host that has lost its lease', async () => {
       const places = [newHost(), newHost(), newHost()];
       const [former, ...stores] = await opened([places[0], ...places]);
       const [fenced, ...results] = await Promise.allSettled([former, ...stores].map((store) => commit(store, 1)));
@@ -93,7 +93,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       for (const store of stores) expect(await promisify(store.read.bind(store))(0, 10)).toHaveLength(1);
     });
 
-    it('do not fail with one whose commit is refused', async () => {
+    it("succeed even if another host's commit is refused", async () => {
       const [refused, other] = await opened([newHost(), newHost()]);
       const writes = [{ room: 'work', table: 'item', key: randomBytes(5000).toString('hex'), version: 1, value: '1' }];
       const tooLong = promisify(refused.commit.bind(refused))({ sequence: 1, writes, entries: [] });
@@ -103,7 +103,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       ]);
     });
 
-    it('do not wait for one whose row is locked', async () => {
+    it('do not wait for another host whose row is locked', async () => {
       const places = [newHost(), newHost()];
       const [locked, other] = await opened(places);
       const { waiting } = await database.transaction(async (transaction) => {

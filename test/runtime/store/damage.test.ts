@@ -59,9 +59,7 @@ it.skipIf(!canMount)(
   },
 );
 
-it("says what to do about a file that is no database, another program's, another host's, a newer one or none", async ({
-  annotate,
-}) => {
+it("gives advice for a store file that is invalid, foreign, another host's, too new or missing", async ({ annotate }) => {
   await annotate('opens five stores; each opening starts a thread');
   writeFileSync(path, 'x'.repeat(8192));
   await expect(open(newStore())).rejects.toMatchObject({
@@ -104,7 +102,7 @@ describe('verifyLedger', () => {
     for (const file of ['store.db', 'host.pub']) copyFileSync(join(kept, file), join(directory, file));
   });
 
-  it('finds a sound ledger sound', () => {
+  it('accepts an intact ledger', () => {
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 40, erased: 0, signed: 40, findings: [] });
   });
 
@@ -143,7 +141,7 @@ describe('verifyLedger', () => {
     ],
     ['entries were moved to another realm', `UPDATE segment SET realm = 'other' WHERE first = 16`, 16, 'foreign'],
     ['entries were moved to another host', `UPDATE segment SET host = 'ffffffffffff' WHERE first = 16`, 17, 'foreign'],
-    ['entries were filed at another place', 'UPDATE segment SET first = 40 WHERE first = 38', 38, 'dropped'],
+    ['entries were stored at another index', 'UPDATE segment SET first = 40 WHERE first = 38', 38, 'dropped'],
     ['a row counts fewer entries than it holds', 'UPDATE segment SET count = 1 WHERE first = 16', 17, 'dropped'],
     ['a row counts more entries than it holds', 'UPDATE segment SET count = 3 WHERE first = 38', 40, 'changed'],
     ['a row counts no entries', 'UPDATE segment SET count = 0 WHERE first = 38', 38, 'changed'],
@@ -161,7 +159,7 @@ describe('verifyLedger', () => {
     expect(findings).toContainEqual(expect.objectContaining({ index, problem }));
   });
 
-  it('finds two entries that changed places within their commit', () => {
+  it('finds two entries that were swapped within their commit', () => {
     change((database) => {
       const row = database.prepare('SELECT leaves, headers, body_hashes, bodies FROM segment WHERE first = 16').get()!;
       for (const [column, bytes] of Object.entries(row) as unknown as [string, Uint8Array][]) {
@@ -174,7 +172,7 @@ describe('verifyLedger', () => {
     expect(findings).toContainEqual(expect.objectContaining({ index: 16, problem: 'reordered' }));
   });
 
-  it('counts the bodies that an entry erased and proves the rest', async () => {
+  it('counts erased entry bodies and verifies the rest', async () => {
     const store = newStore();
     await open(store);
     const erasure = { ...entry(41), kind: 'erasure', body: '{"erased":[3,4]}' } as const;
@@ -190,7 +188,7 @@ describe('verifyLedger', () => {
     ).toEqual(['{"n": 4}', null, null, '{"n": 7}']);
   });
 
-  it('finds bodies that are gone though no entry erased them', () => {
+  it('finds entry bodies that are missing without a recorded erasure', () => {
     change((database) => new Segments(database, OWNER).erase([3, 17]));
     expect(verifyLedger(path)).toMatchObject({
       sound: false,
@@ -202,7 +200,7 @@ describe('verifyLedger', () => {
     });
   });
 
-  it('does not take a body that is there for an erased one, nor a lost one for one that is there', () => {
+  it('finds a body that is falsely marked as erased or as present', () => {
     for (const [ends, index] of [
       [[8, 16 + 0x8000_0000], 17],
       [[0, 8], 16],
@@ -229,7 +227,7 @@ describe('verifyLedger', () => {
     expect(verifyLedger(path).sound).toBe(true);
   });
 
-  it('finds what two logs of one host were spliced of, also when every row and the end were made to fit', () => {
+  it('finds a ledger spliced from two histories of one host, even if its rows and head were adjusted', () => {
     const other = join(directory, 'other.db');
     copyFileSync(path, other);
     const body = Buffer.from('{"n": 0}');
@@ -255,7 +253,7 @@ describe('verifyLedger', () => {
     );
   });
 
-  it('finds a tail that was cut with its checkpoint against one that was kept elsewhere, and nothing without it', () => {
+  it('finds a ledger truncated together with its checkpoint only by comparison with a saved checkpoint', () => {
     const against = verifyLedger(path).checkpoint!;
     cutTo(path, 20);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 20, signed: 20 });
@@ -264,7 +262,7 @@ describe('verifyLedger', () => {
     ]);
   });
 
-  it('says that a checkpoint of another host, or no checkpoint at all, shows nothing about this log', () => {
+  it('reports that an invalid checkpoint or one of another host proves nothing about this ledger', () => {
     expect(verifyLedger(path, { against: 'hello' }).findings).toMatchObject([
       { detail: expect.stringContaining('not a checkpoint') as unknown },
     ]);
@@ -291,7 +289,7 @@ describe('verifyLedger', () => {
     });
   });
 
-  it('does not let a host append to a ledger that lost its tail', async () => {
+  it('does not let a host append to a truncated ledger', async () => {
     change((database) => database.exec('DELETE FROM segment WHERE first >= 36'));
     await expect(open(newStore())).rejects.toMatchObject({
       code: 'corrupt',
@@ -310,7 +308,7 @@ describe('keys in a ledger', () => {
     body: JSON.stringify(body),
   });
 
-  it('say who signed with what and when, and an admission that no authority signed is found', async () => {
+  it("record who used which key and when, and an admission without an authority's signature is detected", async () => {
     const [authority, first, second, stranger] = [signer(1), signer(2), signer(3), signer(4)];
     const member = 'host:test/0123456789ab';
     const at = (day: number): number => 1_700_000_000_000 + day * DAY;
@@ -341,35 +339,35 @@ describe('keys in a ledger', () => {
     expect(verifyLedger(path).findings).toMatchObject([{ index: 4, problem: 'membership' }]);
   });
 
-  it('name the one that signs the checkpoints when it is another than before, and only then is it believed', async () => {
-    const sitting = async (n: number): Promise<void> => {
+  it('are trusted to sign checkpoints only if an entry records the key change', async () => {
+    const commitAndClose = async (n: number): Promise<void> => {
       const store = newStore();
       await open(store);
       await commit(store, { sequence: 1, writes: [], entries: [entry(n)] });
       await close(store);
     };
-    await sitting(1);
+    await commitAndClose(1);
     const before = readFileSync(path);
     rmSync(join(directory, 'host.key'));
-    await sitting(2);
+    await commitAndClose(2);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 3 });
     expect(Buffer.from(readEntries(path)[1]!.body!).toString()).toContain('"checkpoints":"skein/test/0123456789ab+');
     // Somebody signs the old log with the new key, and no entry says so.
     const signed = verifyLedger(path).checkpoint!;
     writeFileSync(path, before);
     rmSync(join(directory, 'host.pub'));
-    await sitting(3);
+    await commitAndClose(3);
     change((database) => database.prepare('UPDATE checkpoint SET note = ? WHERE size = 3').run(signed));
     expect(verifyLedger(path).sound).toBe(false);
   });
 });
 
-describe('a witness', () => {
+describe('a ledger witness', () => {
   let prepared = '';
   let witness = '';
 
   /** A host that is shown to the witness when it closes. */
-  async function sitting(from: number, entries: number): Promise<void> {
+  async function commitAndClose(from: number, entries: number): Promise<void> {
     const store = new SqliteStore({ path, ...OWNER, witness: { path: witness, name: 'run/1' } });
     await open(store);
     await commit(store, { sequence: 1, writes: [], entries: Array.from({ length: entries }, (_, n) => entry(from + n)) });
@@ -380,9 +378,9 @@ describe('a witness', () => {
     prepared = mkdtempSync(join(tmpdir(), 'skein-witness-'));
     path = join(prepared, 'store.db');
     witness = join(prepared, 'witness', 'seen.db');
-    await sitting(1, 20);
+    await commitAndClose(1, 20);
     copyFileSync(path, join(prepared, 'earlier.db'));
-    await sitting(21, 21);
+    await commitAndClose(21, 21);
   });
   afterAll(() => rmSync(prepared, { recursive: true }));
   beforeEach(() => {
@@ -390,7 +388,7 @@ describe('a witness', () => {
     witness = join(directory, 'witness', 'seen.db');
   });
 
-  it('countersigns what continues the log it knew, and says so', () => {
+  it('countersigns a checkpoint that extends the ledger it has seen', () => {
     expect(verifyLedger(path, { witness })).toMatchObject({
       sound: true,
       entries: 41,
@@ -398,13 +396,13 @@ describe('a witness', () => {
     });
   });
 
-  it('finds a tail that was cut with every checkpoint and the end, and evidence when the host went on from there', async () => {
+  it('detects a ledger that was rolled back with its checkpoints, even after new entries were appended', async () => {
     copyFileSync(join(directory, 'earlier.db'), path);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 20 });
     expect(verifyLedger(path, { witness }).findings).toMatchObject([
       { index: 20, problem: 'truncated', detail: expect.stringContaining('witness countersigned signs 41') as unknown },
     ]);
-    await sitting(100, 30); // longer than what was cut, and signed by the host itself
+    await commitAndClose(100, 30); // longer than what was cut, and signed by the host itself
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 50 });
     const { findings, witnessed } = verifyLedger(path, { witness });
     expect(findings.map(({ detail }) => detail)).toEqual([
@@ -414,7 +412,7 @@ describe('a witness', () => {
     expect(witnessed).toMatchObject({ size: 41 });
   });
 
-  it('is missed when it is gone; a new one counts from what it was shown', () => {
+  it('is reported when missing, and can be replaced by a new one that countersigns the ledger', () => {
     rmSync(join(directory, 'witness'), { recursive: true });
     expect(verifyLedger(path, { witness }).findings).toMatchObject([
       { problem: 'dropped', detail: expect.stringContaining('restore that file') as unknown },

@@ -72,7 +72,7 @@ it(`keeps every acknowledged commit, whole, over ${KILLS} kills at random instan
   }
 });
 
-it('names the living owner to a second process, and lets it in when the owner was killed', async ({ annotate }) => {
+it("refuses a second process by naming the store's owner, until that owner is killed", async ({ annotate }) => {
   await annotate('starts one process and opens the store twice');
   const { child, acknowledged } = startCommitter(1);
   await acknowledged.next();
@@ -85,7 +85,7 @@ it('names the living owner to a second process, and lets it in when the owner wa
   expect((await open()).incarnation).toBe(2);
 });
 
-it('lets exactly one of several processes in that start at the same time', async ({ annotate }) => {
+it('lets exactly one of several concurrent processes open the store', async ({ annotate }) => {
   await annotate('starts three processes at once');
   const starters = Array.from({ length: 3 }, () =>
     spawn(process.execPath, [committer, path, '1'], { stdio: ['ignore', 'pipe', 'pipe'] }),

@@ -119,7 +119,7 @@ async function mentions(key: string) {
   return [page.inputs.length, page.entries.length];
 }
 
-describe('history in blocks', () => {
+describe('history archived in blocks', () => {
   it('reads, verifies and proves exactly as before', () => {
     work(1, 30);
     close();
@@ -157,7 +157,7 @@ describe('history in blocks', () => {
     expect(times).toEqual([6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
   });
 
-  it('loses a body that is erased, and reports a block that was damaged or removed', () => {
+  it('removes an erased body, and reports a damaged or missing block', () => {
     workInBlocks(1, 11, 5);
     commit([{ kind: 'erasure', id: idOf(0), causation: null, time: 20, body: '{"erased":[4]}' }]);
     close();
@@ -171,7 +171,7 @@ describe('history in blocks', () => {
     expect(verifyLedger(path).findings[0]).toMatchObject({ index: 15, problem: 'dropped' });
   });
 
-  it('takes in the results that layout 3 kept apart', () => {
+  it('absorbs the activity results that layout 3 stored separately', () => {
     const value = JSON.stringify({ text: '$& ä'.repeat(200) });
     const result = createHash('sha256').update(value).digest('hex');
     const inputs = new PendingInputs();
@@ -191,7 +191,7 @@ describe('history in blocks', () => {
     expect(readJournal(path)[0]).toEqual(before);
   });
 
-  it('drops the oldest of the window beyond its bound, and names the gap', () => {
+  it("drops the oldest inputs beyond the journal's size limit and reports the gap", () => {
     work(1, 6, 'window');
     archive();
     work(6, 8);
@@ -221,7 +221,7 @@ describe('history in blocks', () => {
     expect(readJournal(path)[0]!.commits.map(({ writes }) => writes)).toEqual(rounds);
   });
 
-  it('does not grow by the records when a store is opened', () => {
+  it('does not store another copy of the records each time a store is opened', () => {
     commit([], [{ room: 'r', table: 't', key: 'large', version: 1, value: `"${'x'.repeat(100_000)}"` }]);
     close();
     const { size } = statSync(path);
@@ -324,7 +324,7 @@ describe('pruning', () => {
     expect(verifyLedger(path).findings[0]).toMatchObject({ index: 9, problem: 'changed' });
   });
 
-  it('leaves a sound store after every step, and the next opening finishes it', () => {
+  it('leaves a valid store after every step, and is finished at the next open', () => {
     workInBlocks(1, 16, 5);
     work(16, 20);
     record(18);
@@ -347,7 +347,7 @@ describe('pruning', () => {
   });
 });
 
-describe('collapsing', () => {
+describe('collapsing pruned history into subtree roots', () => {
   const count = (from: string) => change((database) => database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!.n);
   const problems = (options = {}) => verifyLedger(path, { witness, ...options }).findings.map(({ problem }) => problem);
 
@@ -460,7 +460,7 @@ describe('collapsing', () => {
     expect(verifyLedger(path).findings).toMatchObject([{ index: 3, problem: 'dropped' }]);
   });
 
-  it('leaves a sound store after every step', () => {
+  it('leaves a valid store after every step', () => {
     round(1, 20);
     workInBlocks(20, 40, 5);
     record(38, true, 40);
@@ -481,7 +481,7 @@ it('refuses a witness of a newer format, for reading and for writing', () => {
     expect(use).toThrow(/witness format 99, this version reads 1: use a newer Skein$/);
 });
 
-it('takes a witness whose tables are still being created for none', () => {
+it('treats a witness whose tables are still being created as absent', () => {
   const file = join(directory, 'new.db');
   writeFileSync(file, '');
   expect(readWitness(file)).toBeNull();

@@ -28,7 +28,7 @@ const SECRETS = [
 const SEEN = 'cd $BASE; grep -rls "dummy PRIVATE KEY token" home repo cache | LC_ALL=C sort';
 const waitFor = (file: string) => `until [ -e ${file} ]; do sleep 0.02; done`;
 /** Prints what each address answers to "hi" once the client has closed its half, or "no". */
-const asking = (...addresses: object[]) =>
+const connectScript = (...addresses: object[]) =>
   `'${process.execPath}' -e 'for (const to of ${JSON.stringify(addresses)}) await new Promise((done) => { let text = "";
     net.connect(to).end("hi").on("data", (d) => text += d).on("error", () => {}).on("close", () => done(console.log(text || "no"))) })' --input-type=module`;
 
@@ -79,7 +79,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(one).toEqual(ok('runs\n'));
   });
 
-  it('writes to linked dependencies, and nobody else sees it', async () => {
+  it('keeps writes to linked dependencies private', async () => {
     const installed = repositoryPlaces(machine.path('repo'), { SKEIN_CACHE: machine.path('cache') }).prepared.slice(
       machine.path('').length + 1,
     );
@@ -125,7 +125,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
       path: machine.path(name),
     }));
     await Promise.all(sockets.map((socket) => listening(socket)));
-    const script = asking({ port: named, host: '127.0.0.1' }, { port: other, host: '127.0.0.1' }, ...sockets);
+    const script = connectScript({ port: named, host: '127.0.0.1' }, { port: other, host: '127.0.0.1' }, ...sockets);
     const access = { services: [`localhost:${named}`, sockets[0]!.path, '~/named.sock'] };
     const result = await machine.run(script, { access, sandbox: { home: machine.path('home') } });
     expect(result).toEqual(ok('hi back\nno\nhi back\nhi back\nno\nno\n'));
@@ -133,7 +133,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
 
   it('reaches a named port over IPv6 too', async ({ skip }) => {
     const port = await listening({ port: 0, host: '::1' }).catch(() => skip('no IPv6 loopback'));
-    const script = asking({ port, host: '::1' }, { port, host: '127.0.0.1' });
+    const script = connectScript({ port, host: '::1' }, { port, host: '127.0.0.1' });
     expect(await machine.run(script, { access: { services: [String(port)] } })).toEqual(ok('hi back\nhi back\n'));
   });
 
@@ -148,7 +148,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(await machine.run('test -S $BASE/relative.sock || echo covered')).toEqual(ok('covered\n'));
   });
 
-  it('gets the signal that was asked for, and time for its last words', async () => {
+  it('receives the requested signal and a grace period for its final output', async () => {
     const script =
       'trap "sleep 0.05; echo INT; exit 3" INT; trap "sleep 0.05; echo TERM; exit 4" TERM; echo stop me; sleep 50 & wait';
     expect(await machine.run(script, { options: { stopSignal: 'SIGINT' } })).toMatchObject({ code: 3, out: 'stop me\nINT\n' });
@@ -159,7 +159,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     sandbox: { writable: [machine.path(name)], preserved: preserved.map((path) => machine.path(`${name}/${path}`)) },
   });
 
-  it('can rewrite preserved paths in every way, and none of it stays', async () => {
+  it('can modify preserved paths, but no modification persists', async () => {
     const kept = ['settings.json', 'hooks/start', 'plugins/list.json', 'target/config'].map((name) => `home/a/${name}`);
     machine.write({ ...Object.fromEntries(kept.map((name) => [name, 'old\n'])), 'home/a.json': 'old\n' });
     symlinkSync('target/config', machine.path('home/a/linked'));
@@ -187,7 +187,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect([readdirSync(whole[0]!), machine.read('home/whole/config')]).toEqual([['config'], 'old\n']);
   });
 
-  it('keeps the rest of its state', async () => {
+  it('persists its state outside the preserved paths', async () => {
     machine.write({ 'home/b/history': '1\n', 'home/b/login': 'old\n', 'home/b/stale': '', 'home/b/sessions/1': '' });
     const script = `set -e; cd ~/b; echo 2 >>history; echo new >l.tmp; mv l.tmp login; rm stale; echo 2 >sessions/2
       mkdir -p fresh/deep; echo 3 >fresh/deep/file; ln -s settings.json link`;
@@ -198,7 +198,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(readdirSync(machine.path('cache/sandbox/views'))).toEqual([]);
   });
 
-  it("shares a login with an agent at the same time, but no settings, and the user's own edit stays", async () => {
+  it("shares a login but no settings with a concurrent agent, and keeps the user's own edit", async () => {
     machine.write({ 'home/c/login': 'old\n', 'home/c/settings.json': 'old\n' });
     mkdirSync(machine.path('home/c/sync'));
     const wish = state('home/c', 'settings.json');
@@ -216,7 +216,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(machine.read('home/c/settings.json') + machine.read('home/c/login')).toBe('mine\nnew\n');
   });
 
-  it('shares a SQLite database with an agent at the same time', async () => {
+  it('shares a SQLite database with a concurrent agent', async () => {
     mkdirSync(machine.path('home/d/sync'), { recursive: true });
     const wish = state('home/d', 'config.toml');
     const open = 'const db = new sqlite.DatabaseSync("state.sqlite", { timeout: 20000 })';

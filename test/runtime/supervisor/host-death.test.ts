@@ -28,7 +28,7 @@ afterEach(() => {
 afterAll(() => place.remove());
 
 /** In the foreground, in the background, and as a daemon in a session of its own. */
-const everywhere = (marked: string): string[] => [
+const daemonizingCommand = (marked: string): string[] => [
   'sh',
   '-c',
   `sleep ${marked} & (setsid sh -c 'sleep ${marked} & sleep ${marked}' &) ; echo here; sleep ${marked}`,
@@ -36,7 +36,7 @@ const everywhere = (marked: string): string[] => [
 
 async function run(sandboxed: boolean, hang = false): Promise<Host & { marked: string }> {
   const marked = mark();
-  const host = await startHost(place, everywhere(marked), sandboxed ? place.sandbox : undefined, hang);
+  const host = await startHost(place, daemonizingCommand(marked), sandboxed ? place.sandbox : undefined, hang);
   killed.push(
     () => kill(host.process.pid!),
     () => kill(host.warden),
@@ -55,7 +55,7 @@ describe.each([
     await until('everything is gone', () => alive(host.marked).length === 0 && gone(host.warden));
   });
 
-  it.skipIf(sandboxed && !namespaces)('a halt through the socket works while the loop of the host hangs', async () => {
+  it.skipIf(sandboxed && !namespaces)("a halt through the socket works while the host's event loop is blocked", async () => {
     const host = await run(sandboxed, true);
     expect(await say(host.socket, '{"verb":"status"}')).toMatchObject({ ok: true, halted: false });
     expect(await say(host.socket, '{"verb":"halt"}')).toEqual({ ok: true, killed: 1 });
@@ -72,7 +72,7 @@ describe('kill -9 of host and warden at once', () => {
     await until('everything is gone', () => alive(host.marked).length === 0);
   });
 
-  it('is made good by the next start without them: groups by the record, daemons by their marker', async () => {
+  it('leaves orphans without namespaces, which the next start kills by process group or marker', async () => {
     const host = await run(false);
     kill(host.warden);
     kill(host.process.pid!);

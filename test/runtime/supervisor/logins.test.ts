@@ -47,7 +47,7 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
     expect([fs.readdirSync(path('home/.config/mine')), fs.readdirSync(path('cache/sandbox/views'))]).toEqual([['auth.json'], []]);
   });
 
-  it('keeps a token that it saved just before its warden was killed', async () => {
+  it('keeps a token that it saved just before its supervisor was killed', async () => {
     const { path, node, read } = machine({ 'home/state/auth.json': login(0) });
     const state = path('home/state');
     const imports = `import { spawnSync } from 'node:child_process'; import * as sandbox from '${source('runtime/embedded/supervisor/sandbox.ts')}';`;

@@ -58,7 +58,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     ['a hidden directory is readable', ({ hidden }) => ({ hidden: hidden!.slice(0, 1) })],
     ['paths outside the workspace are writable', ({ writable }) => ({ writable: [dirname(writable[0]!)] })],
     ['shares the network of the machine', () => ({ network: true })],
-  ])('is told by its fault: "%s"', async ([reason, change]) => {
+  ])('is diagnosed with the fault "%s"', async ([reason, change]) => {
     expect(await probed(faulty(change))).toBe(reason);
   });
 
@@ -77,7 +77,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     expect(plans[0].join(' ')).toContain(directory);
   });
 
-  it('may not reach the real home through a layer', async () => {
+  it('must not reach the real home directory through an overlay', async () => {
     const launcher = faulty(({ writable, home }) => ({ writable: [...writable, home!] }));
     expect(await probed(launcher, { layers: true })).toBe('writes to HOME in the sandbox reach the real home directory');
   });

@@ -18,7 +18,7 @@ describe.skipIf(!hasBwrap || (isRoot && !canBeNobody))('a confined program (full
   });
   afterAll(() => machine.close());
 
-  it('writes only where it may, keeps its TMPDIR and arguments, and tells its exit code', async () => {
+  it('writes only to allowed paths, keeps its TMPDIR and arguments, and returns its exit code', async () => {
     const script = `for d in . "$TMPDIR" $REPO ~ ~/.npm/_logs; do (true >"$d/new") 2>/dev/null && echo "\${d#$BASE/}"; done
       git init -q . && mkdir .vscode && echo '"$(it'\\''s)"'; exit 7`;
     expect(await machine.run(script)).toEqual({ code: 7, out: `.\ntemp-0\n"$(it's)"\n`, err: '' });

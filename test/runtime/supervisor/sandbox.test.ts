@@ -152,13 +152,13 @@ describe.each([
   beforeAll(() => (place = base(who.length > 0 ? NOBODY : undefined)));
   afterAll(() => rmSync(place, { recursive: true, force: true }));
 
-  it.skipIf(!possible)('holds against every way out, and its own directories are writable', async () => {
+  it.skipIf(!possible)('blocks every escape attempt while its own directories stay writable', async () => {
     const result = await inside(who, place, ['sh', '-c', ESCAPES, 'escapes', join(place, 'out'), join(place, 'mounted')]);
     expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: '', stderr: 'held\n', wardenLives: true });
     expect([...readdirSync(join(place, 'out')), ...readdirSync(join(place, 'in'))]).toEqual(['here']);
   });
 
-  it.skipIf(!possible)('gives a home that takes writes: gone afterwards, and the real one as it was', async () => {
+  it.skipIf(!possible)('provides a writable, disposable home directory and leaves the real one unchanged', async () => {
     const out = join(place, 'out');
     for (const [name, text] of [
       ['secret', 'mine'],
@@ -179,7 +179,7 @@ describe.each([
     mkdirSync(out);
   });
 
-  it.skipIf(!possible)('keeps a kill of everything to itself', async () => {
+  it.skipIf(!possible)('confines kill -9 -1 to its own processes', async () => {
     expect(await inside(who, place, ['sh', '-c', 'echo here; kill -9 -1'])).toMatchObject({
       stdout: 'here\n',
       wardenLives: true,
@@ -214,7 +214,7 @@ describe('in a sandbox (full)', () => {
     expect(result.stdout.toString()).toBe(`A  a\n${process.getuid!()}\n`);
   });
 
-  it.skipIf(!full)('the network is the machine only where it is asked for', async () => {
+  it.skipIf(!full)("the machine's network is reachable only on request", async () => {
     const { port } = server.address() as AddressInfo;
     const script = `node -e '${ask(`"http://127.0.0.1:${port}"`)}'`;
     expect((await run(script)).stdout.toString()).toBe('ECONNREFUSED\n');
@@ -228,7 +228,7 @@ describe('in a sandbox (full)', () => {
     expect((await run(script)).stdout.toString()).toBe('inside\n');
   });
 
-  it.skipIf(!full)('of /tmp there is what was named: read-only, with the program itself', async () => {
+  it.skipIf(!full)('only granted paths and the program itself are visible under /tmp, read-only', async () => {
     const [named, other] = [join(place.home, 'named ✓'), join(place.home, 'other')];
     const program = join(realpathSync(tmpdir()), `skein-program-${process.pid}`);
     for (const directory of [named, other]) mkdirSync(directory);
@@ -244,14 +244,14 @@ describe('in a sandbox (full)', () => {
     expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: Buffer.from('seen\n') });
   });
 
-  it.skipIf(!full)('what it puts into its /tmp counts as its memory', async () => {
+  it.skipIf(!full)('files that a program writes to /tmp count towards its memory', async () => {
     const accounts = [{ scope: 'attempt', who: 'fills', allowance: { memory: 100e6 } }] as const;
     const script = 'head -c 200000000 /dev/zero >/tmp/large; sleep 15';
     const result = await warden.exec(['sh', '-c', script], { ...place.options, sandbox: place.sandbox, accounts });
     expect(result).toMatchObject({ ended: 'over-limit', over: { what: 'memory', max: 100e6 } });
   });
 
-  it.skipIf(!full)('exit codes, signals, time-outs and missing directories are told as outside', async () => {
+  it.skipIf(!full)('exit codes, signals, timeouts and missing directories are reported as without a sandbox', async () => {
     expect(await run('exit 7')).toMatchObject({ ended: 'exit', exitCode: 7 });
     const killed = await run('kill -9 $$');
     expect({ ...killed, stderr: killed.stderr.toString() }).toMatchObject({ ended: 'exit', exitCode: 137, stderr: '' });
@@ -261,7 +261,7 @@ describe('in a sandbox (full)', () => {
     expect(nowhere).toMatchObject({ ended: 'not-started', error: expect.stringContaining('no such directory') });
   });
 
-  it.skipIf(!full)('a program is told from a sandbox that does not stand, and only the second is tried again', async () => {
+  it.skipIf(!full)('a failed sandbox setup is retryable, but a failed program is not rerun', async () => {
     const hidden = join(place.home, 'hidden');
     mkdirSync(hidden);
     const start = async () => {
@@ -276,14 +276,14 @@ describe('in a sandbox (full)', () => {
     expect(readFileSync(join(place.options.cwd, 'runs'), 'utf8')).toBe('ran\n');
   });
 
-  it.skipIf(!full)('nothing outlives the program: not a daemon with no ties to it', async () => {
+  it.skipIf(!full)('no process outlives the program, not even a detached daemon', async () => {
     const result = await run('(setsid sh -c "sleep 50; echo late >late" </dev/null >/dev/null 2>&1 &); echo done');
     expect(result.stdout.toString()).toBe('done\n');
     expect(result.ended).toBe('exit'); // before the time limit, which is shorter than the daemon's sleep
     expect(readFileSync(place.record, 'utf8')).not.toContain('late >late"}');
   });
 
-  it.skipIf(found.mode === 'full')('is refused in words where the machine has none', async () => {
+  it.skipIf(found.mode === 'full')('a program is refused with an explanation if the machine has no sandbox', async () => {
     const refused = await run('true');
     expect(refused).toMatchObject({
       ended: 'not-started',

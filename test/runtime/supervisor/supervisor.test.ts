@@ -8,7 +8,7 @@ import { connectSupervisor, type SupervisorClient } from '../../../src/runtime/e
 import { WAIT_FOR_RELEASE } from '../../../src/runtime/embedded/supervisor/execution.ts';
 import { alive, mark, say, until, type World, world } from './world.ts';
 
-describe('a warden', () => {
+describe('the process supervisor', () => {
   let place: World;
   let warden: SupervisorClient;
   let restarts = 0;
@@ -24,7 +24,7 @@ describe('a warden', () => {
     place.remove();
   });
 
-  it('gives back what a program printed, how it ended, and who it was', async () => {
+  it("returns a program's output, exit status and process identity", async () => {
     const script = 'pwd; cat; echo no >/dev/stderr; echo "$SKEIN_RUN $SKEIN_EXEC"; nice; exit 3';
     const result = await warden.exec(['sh', '-c', script], { ...place.options, stdin: 'ünï\n' });
     expect(result).toMatchObject({ ended: 'exit', exitCode: 3, signalName: null, truncated: false, error: '' });
@@ -32,7 +32,7 @@ describe('a warden', () => {
     expect(result.stderr.toString()).toBe('no\n');
   });
 
-  it.for([3, 19])('runs programs behind a host that was started with nice %i and may not raise a priority', (level) => {
+  it.for([3, 19])('runs programs at a lower priority than an unprivileged host that was started with nice %i', (level) => {
     const own = world();
     const request = { record: own.record, sockets: own.sockets, argv: ['nice'], cwd: own.options.cwd, report: true };
     const unprivileged = process.platform === 'linux' && process.getuid!() === 0 ? ['setpriv', '--bounding-set=-sys_nice'] : [];
@@ -43,14 +43,14 @@ describe('a warden', () => {
     expect(JSON.parse(stdout).stdout).toBe(`${Math.min(19, getPriority() + level + 10)}\n`);
   });
 
-  it('starts a program from a path with spaces and letters of any alphabet', async () => {
+  it('starts a program from a path with spaces and non-ASCII characters', async () => {
     const path = join(place.options.cwd, 'prögram ✓');
     writeFileSync(path, '#!/bin/sh\nprintf "%s|" "$@"\n', { mode: 0o755 });
     const result = await warden.exec([path, 'a b', "it's", '', '$HOME'], place.options);
     expect(result.stdout.toString()).toBe("a b|it's||$HOME|");
   });
 
-  it('says in words why a program was not started', async () => {
+  it('explains why a program could not be started', async () => {
     const missing = await warden.exec(['no-such-agent'], place.options);
     expect(missing).toMatchObject({ ended: 'not-started', error: 'no-such-agent: not found on PATH' });
     const nowhere = await warden.exec(['true'], { ...place.options, cwd: '/no/such/place' });
@@ -59,12 +59,12 @@ describe('a warden', () => {
     expect(large).toMatchObject({ ended: 'not-started', error: expect.stringContaining('E2BIG') });
   });
 
-  it('has a program on file before the program runs', async () => {
+  it('records a process on disk before it runs', async () => {
     const result = await warden.exec(['sh', '-c', `grep -c "\\"pid\\":$$," "${place.record}"`], place.options);
     expect(result.stdout.toString()).toBe('1\n');
   });
 
-  it('never runs a held program whose warden dies before releasing it', async () => {
+  it('never runs a held program whose supervisor dies before releasing it', async () => {
     const trace = join(place.home, 'ran');
     const child = spawn('/bin/sh', ['-c', WAIT_FOR_RELEASE, 'held', 'touch', trace], {
       stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
@@ -75,7 +75,7 @@ describe('a warden', () => {
     expect(existsSync(trace)).toBe(false);
   });
 
-  it('gives no terminal, no input and a group of its own', async () => {
+  it('runs a program in its own process group, without a terminal or stdin', async () => {
     const result = await warden.exec(
       ['sh', '-c', 'cat; (: </dev/tty) 2>/dev/null && echo tty; ps -o pgid= -p $$; echo $$'],
       place.options,
@@ -84,7 +84,7 @@ describe('a warden', () => {
     expect(group).toBe(pid);
   });
 
-  it('ends a program at its time-out, and one that ignores SIGTERM after the grace', async () => {
+  it('terminates a program at its timeout, and kills it after the grace period if it ignores SIGTERM', async () => {
     const [polite, deaf] = [mark(), mark()];
     // The time-out may come before the shell has set its trap. Only a program that says it has set it counts.
     const ignoreSigterm = async (timeoutMs) => {
@@ -111,7 +111,7 @@ describe('a warden', () => {
     expect(await warden.exec(['true'], options)).toMatchObject({ ended: 'cancelled', retryable: false });
   });
 
-  it('leaves nothing of a program that has ended: background jobs, daemons in a session of their own', async () => {
+  it('kills the background jobs and daemons of a program that has exited', async () => {
     const marked = mark();
     const script = `(setsid sh -c 'sleep ${marked}' &) ; sleep ${marked} & echo left`;
     const result = await warden.exec(['sh', '-c', script], place.options);
@@ -120,7 +120,7 @@ describe('a warden', () => {
   });
 
   it.skipIf(process.platform !== 'linux')(
-    'leaves nothing either of what gave up its environment, its session and its parent',
+    'kills a descendant that has cleared its environment and left its session and parent',
     async () => {
       const marked = mark();
       const daemon = `echo >free; /bin/sleep ${marked}; :`;
@@ -131,7 +131,7 @@ describe('a warden', () => {
     },
   );
 
-  it.skipIf(process.platform !== 'linux')('counts the processes that left their parents', async () => {
+  it.skipIf(process.platform !== 'linux')('counts orphaned descendants', async () => {
     const marked = mark();
     const script = `for n in $(seq 30); do (setsid env -i /bin/sleep ${marked} &); done; sleep ${marked}`;
     const accounts = [{ scope: 'attempt', who: 'forks', allowance: { processes: 20 } }] as const;
@@ -140,7 +140,7 @@ describe('a warden', () => {
     expect(alive(marked)).toEqual([]);
   });
 
-  it('ends a program that forks and forks', async () => {
+  it('kills a program that forks endlessly', async () => {
     const marked = mark();
     const script = `f() { [ $1 -gt 0 ] && { f $(($1-1)) & f $(($1-1)) & }; sleep ${marked}; }; f 5; wait`;
     const result = await warden.exec(['sh', '-c', script], { ...place.options, timeoutMs: 300 });
@@ -157,7 +157,7 @@ describe('a warden', () => {
 
   const plumbing = (argv: string[], more: object = {}) => warden.exec(argv, { ...place.options, plumbing: true, ...more });
 
-  it('gives plumbing its arguments, environment and input byte for byte, and nothing of the command before', async () => {
+  it('passes a plumbing command its exact arguments, environment and stdin, isolated from the previous command', async () => {
     const text = `it's "$(x)" \\0 %s \`y\`\n\u0081ü✓ }`;
     const env = { ...place.options.env, VALUE: text };
     const first = await plumbing(['sh', '-c', 'printf %s "$1$VALUE"; cat; pwd >&2; exit 128', 'sh', text], {
@@ -173,7 +173,7 @@ describe('a warden', () => {
     expect((await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim()).toBe('100000');
   });
 
-  it('ends plumbing like any program, with what it left, and goes on', async () => {
+  it('kills a plumbing command with its descendants and stays usable', async () => {
     const marked = mark();
     expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({ ended: 'timed-out', signalName: 'SIGTERM' });
     expect(await plumbing(['yes'])).toMatchObject({ ended: 'output-limit' });
@@ -184,7 +184,7 @@ describe('a warden', () => {
     expect(many.map(({ stdout }) => Number(stdout))).toEqual([...many.keys()]);
   });
 
-  it('streams both outputs, each to its own reader', async () => {
+  it('streams stdout and stderr to separate readers', async () => {
     const seen = { out: 0, err: 0 };
     await warden.exec(['sh', '-c', 'head -c 3000000 /dev/zero >&2 & head -c 2000000 /dev/zero; wait'], {
       ...place.options,
@@ -206,7 +206,7 @@ describe('a warden', () => {
     expect(bytes).toBe(20_000_000);
   });
 
-  it('lists what runs, with memory and label', async () => {
+  it('lists running programs with their memory and label', async () => {
     const marked = mark();
     const abort = new AbortController();
     const options = { ...place.options, label: 'task 4', signal: abort.signal };
@@ -228,7 +228,7 @@ describe('a warden', () => {
     await running;
   });
 
-  it('is started again when it is killed; what ran is gone, and may be run again', async () => {
+  it('restarts after it is killed, with its programs terminated and retryable', async () => {
     const marked = mark();
     const before = warden.pid;
     const options = { ...place.options, onStdout: () => void process.kill(before, 'SIGKILL') };
@@ -263,7 +263,7 @@ describe('a halt', () => {
     place.remove();
   });
 
-  it('ends everything, and nothing starts after it, not under the next warden either', async () => {
+  it('kills all programs and blocks new ones, even after the supervisor restarts', async () => {
     const place = world();
     const marked = mark();
     const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
@@ -285,7 +285,7 @@ describe('a halt', () => {
     place.remove();
   });
 
-  it('refuses a directory of sockets with a name too long for one', async () => {
+  it('refuses a socket directory whose path is too long', async () => {
     await expect(connectSupervisor({ run: '9', record: '/nowhere', sockets: `/tmp/${'x'.repeat(100)}` })).rejects.toThrow(
       'too long for a control socket',
     );

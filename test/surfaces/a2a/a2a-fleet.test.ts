@@ -50,7 +50,7 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     await shop.running.close();
   });
 
-  it('has a skill for each contract, behind the token and the guard', async () => {
+  it('offers a skill for each contract, protected by the token and the request guard', async () => {
     const card = await (await fetch(`${url}.well-known/agent-card.json`)).json();
     expect(card).toMatchObject({
       name: 'shop',
@@ -65,7 +65,7 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     await expect(shop.skein('a2a', '--public-url', 'http://0.0.0.0:7001')).rejects.toMatchObject({ code: 2 });
   });
 
-  it('sends once for a message id, and names what is wrong', async () => {
+  it('deduplicates by message id and explains invalid requests', async () => {
     const first = await refund(5, { messageId: 'm', contextId: 'talk/1' });
     expect(first).toMatchObject({ ...status('COMPLETED'), contextId: 'talk/1', artifacts: [{ parts: [{ data: { paid: 5 } }] }] });
     expect([await refund(5, { messageId: 'm', contextId: 'talk/1' }), await get(first.id), shop.paid]).toEqual([
@@ -86,7 +86,7 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     await expect(client.cancelTask({ id: first.id })).rejects.toMatchObject({ name: expect.stringContaining('NotCancelable') });
   });
 
-  it('is rejected or held by the policy, and keeps its tasks across a restart', async () => {
+  it("applies the policy's denials and approvals, and keeps its tasks across a restart", async () => {
     expect(await refund(5000)).toMatchObject(status('REJECTED', 'too-much'));
     const [held, slow] = [await refund(60), await refund(7, {}, true)];
     expect([held, slow]).toMatchObject([status('AUTH_REQUIRED', 'a person decides'), status('WORKING')]);

@@ -65,7 +65,7 @@ it('stops the run of a cancelled task, also after a second message for it', asyn
   expect([state(id), started]).toMatchObject(['TASK_STATE_CANCELED', [{ isStopped: true }]]);
 });
 
-it('cancels a task that waits at once, and those behind it go on waiting', async () => {
+it('cancels a queued task at once and leaves the others queued', async () => {
   const { send, cancel, end, state, started } = await serving();
   const [, second] = [await send(), await send(), await send()];
   await cancel(second);
@@ -83,7 +83,7 @@ it('stops the run that an earlier process began when its task is cancelled', asy
   expect(await ended).toEqual([null, 'SIGTERM']);
 });
 
-it('fails a task of before whose patch cannot be made, and goes on', async () => {
+it('fails a recovered task whose patch cannot be created, and keeps serving', async () => {
   const { end, state } = await serving({ run: '1' });
   await end({ state: 'stored', summary: { phase: 'finished' } });
   await end({
@@ -112,7 +112,7 @@ it('completes a task whose patch is too large, and says how to get the patch', a
   expect(stored(id)).toContain(`exceeds 8 MiB. In the repository, run: git diff --binary ${base} ${tip}`);
 });
 
-it('resumes a run within the money of the day', async () => {
+it('resumes a run within the daily budget', async () => {
   const { end, started } = await serving({ run: '1' }, ['--agent=claude', '--max-cost-day=5']);
   await end({ state: 'stored', summary: { phase: 'stopped', reason: 'killed' } });
   expect(started.at(-1)!.args).toEqual(['resume', '1', '--max-cost-day=5']);

@@ -47,7 +47,7 @@ async function until(id: string, is: (task: Task) => boolean): Promise<Task> {
 }
 
 const isOver = ({ status }: Task): boolean => status!.state > TaskState.TASK_STATE_WORKING;
-const said = (of: Message | undefined): string => {
+const messageText = (of: Message | undefined): string => {
   const content = of?.parts[0]?.content;
   return content?.$case === 'text' ? content.value : '';
 };
@@ -77,21 +77,21 @@ afterAll(async () => {
 });
 
 describe('skein a2a', () => {
-  it('shows its card as the protocol writes it', async () => {
+  it("serves its agent card in the protocol's format", async () => {
     const card = (await (await fetch(new URL('/.well-known/agent-card.json', url))).json()) as { securitySchemes: unknown };
     expect(card.securitySchemes).toEqual({
       bearer: { httpAuthSecurityScheme: { scheme: 'bearer', description: 'printed by skein a2a' } },
     });
   });
 
-  it('does the task of another agent, says how it goes, and answers with the patch that passed', async ({ annotate }) => {
+  it("runs a client's task, reports progress and returns the checked patch", async ({ annotate }) => {
     await annotate('a whole run');
     const heard: string[] = [];
     let patch = '';
     for await (const { payload } of client.sendMessageStream(message('Correct the typo in sum.js'))) {
       if (payload?.$case === 'statusUpdate') {
         const { state, message: words } = payload.value.status!;
-        heard.push(`${state} ${said(words)}`.trim());
+        heard.push(`${state} ${messageText(words)}`.trim());
       }
       if (payload?.$case === 'artifactUpdate') patch = String(payload.value.artifact!.parts[0]!.content!.value);
     }
@@ -101,7 +101,7 @@ describe('skein a2a', () => {
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
   });
 
-  it('lets a task be cancelled, and nobody in without its token', async ({ annotate }) => {
+  it('supports cancellation and requires its token', async ({ annotate }) => {
     await annotate('a run that is cut short');
     const stream = client.sendMessageStream(message('wait'));
     let task: Task | null = null;
@@ -118,9 +118,7 @@ describe('skein a2a', () => {
     expect(stranger.status).toBe(401);
   });
 
-  it('forgets no task and does none twice when it is killed, and takes no command from what a task says', async ({
-    annotate,
-  }) => {
+  it("neither loses nor repeats a task when killed, and never runs a command from a task's text", async ({ annotate }) => {
     await annotate('two runs, and a kill in the middle of the first');
     const first = await send('linger, then correct it');
     const second = await send('Another (checks: touch stolen)');
@@ -136,7 +134,7 @@ describe('skein a2a', () => {
   });
 
   it.runIf(process.platform === 'linux')(
-    'waits for a run that was begun before it was killed and has no number yet',
+    'waits after a crash for a run that was started but has no number yet',
     async ({ annotate }) => {
       await annotate('a run, and a kill at its start');
       const id = await send('Correct it again');
@@ -149,7 +147,8 @@ describe('skein a2a', () => {
       expect(await serve()).toBe(1);
       await until(
         id,
-        ({ status, metadata: now }) => said(status?.message).startsWith('waiting for the run') || now?.['run'] !== undefined,
+        ({ status, metadata: now }) =>
+          messageText(status?.message).startsWith('waiting for the run') || now?.['run'] !== undefined,
       );
       process.kill(by.pid, 'SIGCONT');
       const done = await until(id, isOver);
@@ -163,7 +162,7 @@ describe('skein a2a', () => {
     await annotate('a whole run');
     const { status } = await until(await send('Name an owner (allow: repository-config)'), isOver);
     expect(status!.state).toBe(TaskState.TASK_STATE_FAILED);
-    expect(said(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
+    expect(messageText(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
   });
 
   it.each([
@@ -211,13 +210,13 @@ describe('skein a2a', () => {
     request.message.parts.push({ content, filename: 'spec.pdf', mediaType: 'application/pdf' });
     const { status } = await client.sendMessage(request);
     expect(status.state).toBe(TaskState.TASK_STATE_REJECTED);
-    expect(said(status.message)).toContain('file parts are not supported');
+    expect(messageText(status.message)).toContain('file parts are not supported');
   });
 
   it('gives a data part to the agent', { timeout: 120_000 }, async () => {
     const request = message('Follow the data');
     request.message.parts.push({ content: { $case: 'data', value: { add: 'owner' } }, filename: '', mediaType: '' });
     const { status } = await client.sendMessage(request);
-    expect(said(status.message)).toContain('CODEOWNERS');
+    expect(messageText(status.message)).toContain('CODEOWNERS');
   });
 });

@@ -42,28 +42,28 @@ function answerOf({ code, stdout, stderr }: Pick<Said, 'code' | 'stdout' | 'stde
 }
 
 /** The same in this process: it has loaded everything. */
-const typed = async (cwd: string, args: readonly string[]): Promise<Answer> => answerOf(await typedHere(cwd, args));
+const runCommand = async (cwd: string, args: readonly string[]): Promise<Answer> => answerOf(await typedHere(cwd, args));
 
-const says = (answer: Answer): string =>
+const outputText = (answer: Answer): string =>
   [answer.document.what, ...(answer.document.details as string[]), answer.document.next].join('\n');
 const notes = (answer: Answer): string => {
   const summary = answer.document as unknown as RunSummary;
   return [...summary.notes, ...(summary.baseline?.notes ?? [])].join('\n');
 };
 
-describe.concurrent('where there is nothing to work on', () => {
-  it('not a repository: git init, and the directory stays empty', async () => {
+describe.concurrent('without a usable project', () => {
+  it('outside a repository, suggests git init and writes nothing', async () => {
     const empty = temporary('nothing');
-    const answer = await typed(empty, ['run']);
+    const answer = await runCommand(empty, ['run']);
     expect([answer.code, answer.document.next]).toEqual([4, expect.stringContaining('git init')]);
     expect(readdirSync(empty)).toEqual([]);
   });
 
-  it('no commits: how to make the first', async () => {
+  it('without commits, explains how to make the first', async () => {
     const top = join(temporary('no-commits'), 'repo');
     mkdirSync(top);
     git(top, 'init', '-q', '-b', 'main');
-    const answer = await typed(top, ['run']);
+    const answer = await runCommand(top, ['run']);
     expect([answer.code, answer.document.what, answer.document.next]).toEqual([
       4,
       expect.stringContaining('no commit'),
@@ -81,14 +81,14 @@ it.each([
   ['mesh kpis', 'skein up'],
   ['mesh incidents', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
-  const answer = await typed(temporary('no-mesh'), line.split(' '));
+  const answer = await runCommand(temporary('no-mesh'), line.split(' '));
   expect([answer.code, answer.document.what, answer.document.next]).toEqual([4, 'no mesh is running here', next]);
 });
 
 it('without a mesh or shards, the hints of skein shards and of the MCP status lead to a fleet', async () => {
   const cwd = repository('no-shards', { a: '' });
   expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
-  expect((await typed(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
+  expect((await runCommand(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
   await expect(meshStatus({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
   const home = join(cwd, '.skein');
   const idle = defineAgent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {});
@@ -111,9 +111,9 @@ it('skein cancel does not choose among live runs that have the same task', async
   });
 });
 
-it('something else in the place of .skein: where it lies, and no trace of the program', async () => {
+it('a .skein that is not a directory is reported by path, without a stack trace', async () => {
   const top = repository('in-the-way', { '.skein': 'notes of mine\n' });
-  const answer = await typed(top, ['run', '-m', 'a', '--agent', 'sh:true']);
+  const answer = await runCommand(top, ['run', '-m', 'a', '--agent', 'sh:true']);
   expect([answer.code, answer.document.what, answer.document.next]).toEqual([
     4,
     `${top}/.skein cannot be used: file already exists`,
@@ -121,7 +121,7 @@ it('something else in the place of .skein: where it lies, and no trace of the pr
   ]);
 });
 
-describe('where work can go on', () => {
+describe('recoverable problems', () => {
   let top: string;
   let before: Record<string, string>;
   let answer: Answer;
@@ -144,10 +144,10 @@ describe('where work can go on', () => {
     writeFileSync(join(top, 'sum.js'), 'export const sum = broken');
     writeFileSync(join(top, 'new.txt'), 'mine');
     before = belongings(top);
-    answer = await typed(top, ['run']);
+    answer = await runCommand(top, ['run']);
   }, 60_000);
 
-  it('a dirty tree: work goes on from HEAD, says so, and leaves the changes alone', () => {
+  it('with uncommitted changes, a run starts from HEAD with a note and leaves them alone', () => {
     expect([answer.code, (answer.document as unknown as RunSummary).baseline!.verdicts[0]!.status]).toEqual([0, 'green']);
     expect(notes(answer)).toMatch(
       /the run starts from HEAD: 2 uncommitted paths \(sum\.js, new\.txt\) are not visible to agents/,
@@ -155,11 +155,11 @@ describe('where work can go on', () => {
     expect(belongings(top)).toEqual(before);
   });
 
-  it('a bare vitest that would watch is run once', () => {
+  it('a vitest script that would enter watch mode runs once', () => {
     expect(verdictOf('watching')).toMatchObject({ status: 'green' });
   });
 
-  it('a check whose tool is not there is unavailable, by name', () => {
+  it('a check whose tool is missing is reported as unavailable', () => {
     const cause = expect.stringContaining('surely-not-a-program: not found') as unknown;
     expect(verdictOf('absent')).toMatchObject({ status: 'unavailable', cause });
   });
@@ -168,7 +168,7 @@ describe('where work can go on', () => {
 describe('what is missing', () => {
   afterEach(() => vi.unstubAllEnvs());
 
-  it('the package manager that the repository asks for: the line that installs it', async () => {
+  it('a missing package manager is reported with its install command', async () => {
     const top = repository('pnpm', {
       'package.json': JSON.stringify({ packageManager: 'pnpm@10.2.0', scripts: { test: 'node --test' } }),
     });
@@ -176,8 +176,8 @@ describe('what is missing', () => {
     const programs = { git: tool('git')!, sh: '/bin/sh', node: process.execPath };
     for (const [name, path] of Object.entries(programs)) symlinkSync(path, join(bin, name));
     vi.stubEnv('PATH', bin);
-    expect((await typed(top, ['run'])).code).toBe(0); // the script does not need it
-    const answer = await typed(top, ['run', '--check', 'pnpm test']);
+    expect((await runCommand(top, ['run'])).code).toBe(0); // the script does not need it
+    const answer = await runCommand(top, ['run', '--check', 'pnpm test']);
     expect([answer.code, answer.document.next]).toEqual([4, 'npm install --global pnpm@10.2.0']);
   });
 
@@ -194,8 +194,8 @@ describe('what is missing', () => {
           top = join(disk, 'repo');
         }
         vi.stubEnv('SKEIN_CACHE', where === 'the cache' ? disk : join(temporary('room'), 'cache'));
-        const answer = await typed(top, ['run']);
-        expect([answer.code, says(answer)]).toEqual([
+        const answer = await runCommand(top, ['run']);
+        expect([answer.code, outputText(answer)]).toEqual([
           4,
           expect.stringMatching(/only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/),
         ]);
@@ -214,7 +214,7 @@ interface Typed {
   readonly line: string;
 }
 
-describe('what was typed', () => {
+describe('invalid command lines', () => {
   let top: string;
   let before: Record<string, string>;
   beforeAll(() => {
@@ -275,15 +275,15 @@ describe('what was typed', () => {
       [['land'], 4, /no run yet/],
     ].map(([args, code, words]) => ({ args, code, words, line: (args as string[]).join(' ').slice(0, 60) })) as Typed[],
   )('skein $line: exit $code', async ({ args, code, words }) => {
-    const answer = await typed(top, args);
+    const answer = await runCommand(top, args);
     expect(Check(ProblemDocument, answer.document)).toBe(true);
     expect([answer.code, answer.document.schema, answer.stderr]).toEqual([code, 'skein.problem.v1', '']);
-    expect(says(answer)).toMatch(words);
-    expect(says(answer)).not.toMatch(/\bat .*\.ts:|ENOENT|undefined|\[object/);
+    expect(outputText(answer)).toMatch(words);
+    expect(outputText(answer)).not.toMatch(/\bat .*\.ts:|ENOENT|undefined|\[object/);
     expect(answer.document.next).not.toBe('');
   });
 
-  it('has changed nothing, whatever it was', () => {
+  it('have no side effects', () => {
     expect(belongings(top)).toEqual(before);
     expect(git(top, 'for-each-ref', 'refs/heads/skein', 'refs/skein')).toBe('');
   });
@@ -320,7 +320,7 @@ describe.concurrent('what is said', () => {
 });
 
 describe.concurrent('landing', () => {
-  it('asks for a branch and a clean tree, does it once, and prints the pull request where there is no remote', async ({
+  it('requires a branch and a clean tree, happens once, and prints the pull request if there is no remote', async ({
     annotate,
   }) => {
     await annotate('a real run, in a path with spaces and letters of other scripts');
@@ -338,25 +338,25 @@ describe.concurrent('landing', () => {
     const run = await skein(top, ['run', tasks, '-a', agent]);
     expect([run.code, run.document.landed]).toEqual([0, 1]);
     expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', 'HEAD...skein/1')).toBe('sum.js\nä b/ß.txt');
-    const detached = await typed(top, ['land']);
-    expect([detached.code, says(detached)]).toEqual([1, expect.stringMatching(/HEAD is detached[\s\S]*git switch/)]);
+    const detached = await runCommand(top, ['land']);
+    expect([detached.code, outputText(detached)]).toEqual([1, expect.stringMatching(/HEAD is detached[\s\S]*git switch/)]);
     git(top, 'switch', '-q', 'main');
     writeFileSync(join(top, 'sum.js'), 'mine\n');
-    const dirty = await typed(top, ['land', '1']);
-    expect([dirty.code, says(dirty)]).toEqual([
+    const dirty = await runCommand(top, ['land', '1']);
+    expect([dirty.code, outputText(dirty)]).toEqual([
       1,
       expect.stringMatching(/uncommitted changes in .*: sum\.js[\s\S]*commit or stash/),
     ]);
     git(top, 'checkout', '-q', 'sum.js');
-    expect(await typed(top, ['land', '1', 'fix-the-tyop'])).toMatchObject({
+    expect(await runCommand(top, ['land', '1', 'fix-the-tyop'])).toMatchObject({
       code: 1,
       document: { what: expect.stringContaining('fix-the-tyop') },
     });
     expect(await skein(top, ['land', '1'])).toMatchObject({ code: 0, document: { how: 'fast-forward' } });
     const head = git(top, 'rev-parse', 'HEAD');
-    expect(await typed(top, ['land', '1'])).toMatchObject({ code: 0, document: { how: 'already there' } });
+    expect(await runCommand(top, ['land', '1'])).toMatchObject({ code: 0, document: { how: 'already there' } });
     expect(git(top, 'rev-parse', 'HEAD')).toBe(head);
-    const request = await typed(top, ['pr', '1']);
+    const request = await runCommand(top, ['pr', '1']);
     expect(request).toMatchObject({
       code: 0,
       document: { published: false, why: 'this repository has no remote', title: 'ändere 目录' },
@@ -365,14 +365,14 @@ describe.concurrent('landing', () => {
     expect(git(top, 'status', '--porcelain')).toBe('');
   });
 
-  it("of a run that landed nothing says so, and npm's placeholder counts as no tests", async ({ annotate }) => {
+  it("reports a run without changes, and treats npm's placeholder test script as no tests", async ({ annotate }) => {
     await annotate('a real run');
     const placeholder = { scripts: { test: 'echo "Error: no test specified" && exit 1' } };
     const top = repository('nothing-landed', { 'package.json': JSON.stringify(placeholder) });
     // A program of theirs that lies outside the repository, as one tries things out.
     const program = join(dirname(top), 'give-up.sh');
     writeFileSync(program, '#!/bin/sh\necho I cannot >&2\nexit 3\n', { mode: 0o755 });
-    const run = await typed(top, ['run', '-m', 'give up', '-a', `${program} {task}`, '--max-attempts', '1']);
+    const run = await runCommand(top, ['run', '-m', 'give up', '-a', `${program} {task}`, '--max-attempts', '1']);
     expect(run.document.checks).toEqual([]);
     expect(notes(run)).toMatch(
       /npm test is the placeholder .* counts as no tests[\s\S]*no checks found, .*under checks: in skein\.yaml/,
@@ -384,8 +384,8 @@ describe.concurrent('landing', () => {
       expect.stringMatching(/exited with 3: I cannot/),
     ]);
     for (const verb of ['land', 'pr']) {
-      const answer = await typed(top, [verb]);
-      expect([answer.code, says(answer)]).toEqual([
+      const answer = await runCommand(top, [verb]);
+      expect([answer.code, outputText(answer)]).toEqual([
         1,
         expect.stringMatching(/run 1 has no ready changes[\s\S]*skein runs open 1/),
       ]);

@@ -21,7 +21,7 @@ describe('the program itself', () => {
     expect(call(['--version'])).toMatchObject({ status: 0, stdout: `${version}\n`, stderr: '' });
   });
 
-  test('help names every verb, and help of a verb every flag', () => {
+  test("help lists every command, and a command's help lists every flag", () => {
     const { stdout, status } = call(['help', '--all']);
     expect(status).toBe(0);
     for (const verb of ['run', 'plan', 'status', 'resume', 'runs', 'land', 'pr'])
@@ -29,7 +29,7 @@ describe('the program itself', () => {
     expect(call(['run', '--help']).stdout).toMatch(/^ {2}-a, --agent SPEC/m);
   });
 
-  test('a mistake is exit 2 and one JSON document when nobody watches', () => {
+  test('a usage error exits with 2 and prints one JSON document when piped', () => {
     const { status, stdout, stderr } = call(['rnu']);
     expect([status, stderr]).toEqual([2, '']);
     expect(JSON.parse(stdout)).toMatchObject({
@@ -45,7 +45,7 @@ describe('the program itself', () => {
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.evolution.v1', bump: 'major' });
   });
 
-  test('the first file imports nothing before it has looked at the version', () => {
+  test('the entry file imports nothing before it has checked the Node version', () => {
     const source = readFileSync(BIN, 'utf8');
     expect(source).not.toMatch(/^import |\?\.|\?\?|\bawait\b/m);
   });

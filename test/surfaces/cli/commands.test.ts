@@ -62,7 +62,7 @@ describe('skein plan', () => {
     });
   });
 
-  test('limits are shown whole, also beside where they come from', async () => {
+  test('shows limits and their sources without truncation', async () => {
     const { spec } = prepared();
     const [all, each] = [{ memory: 20_220_867_379, cost: 20_000_000 }, { memory: 10_110_433_689 }];
     const plan = prepared({ spec: { ...spec, sandbox: 'none', limits: { ...spec.limits, costMax: null, all, each } } });
@@ -71,20 +71,20 @@ describe('skein plan', () => {
       expect(out).toContain(`  ${whole}\n`);
   });
 
-  test('a command is never shown in part, however narrow the terminal', async () => {
+  test('never truncates a command, however narrow the terminal', async () => {
     const command = `npm run ${'verify-everything-'.repeat(12)}`;
     const plan = prepared({ commands: [{ what: 'check', name: 'x', command, source: 'package.json' }] });
     const { out } = await skein(['plan'], { ...plain, width: 60, world: fleetOf({ plan: { ok: true, value: plan } }) }).done;
     expect(out).toContain(command);
   });
 
-  test('is one document for programs', async () => {
+  test('prints one JSON document for scripts', async () => {
     const { out } = await skein(['plan', '-m', 'fix it'], { tty: 'none' }).done;
     expect(Check(PlanDocument, JSON.parse(out))).toBe(true);
     expect(JSON.parse(out)).toMatchObject({ attemptsMost: 6, costCap: 5_000_000, criticalPath: ['parse', 'docs'] });
   });
 
-  test('what was asked for reaches the runtime', async () => {
+  test('passes its options to the runtime', async () => {
     const world = fleetOf();
     const args = [
       'plan',
@@ -113,7 +113,7 @@ describe('skein plan', () => {
   });
 });
 
-describe('what loosens asks again', () => {
+describe('commands that lift a restriction', () => {
   const row = { id: 'halt/5', scope: 'run/12', by: 'ada', reason: 'bad key', at: 0, confirmed: [] } as const;
   const over = {
     id: 'halt/5',
@@ -147,7 +147,7 @@ describe('what loosens asks again', () => {
     ],
     ['thawed', 'FROZEN', ['thaw', '12'], ['halt/5: run/12 is FROZEN', 'all work resumes immediately']],
     ['raised', 'HALTED', ['resume', '12', '--max-cost', '50'], ['this raises limits of run 12', 'run budget: 20 USD -> 50 USD']],
-  ] as const)('%s only by a yes, a key or --yes', async (what, level, args, question) => {
+  ] as const)('%s requires a confirmation, a key or --yes', async (what, level, args, question) => {
     const done: string[] = [];
     const call = (more: readonly string[], answer: string | null) =>
       skein([...args, ...more], { ...plain, world: world(level, done), answer }).done;
@@ -162,7 +162,7 @@ describe('what loosens asks again', () => {
     expect(done).toEqual([what, what, what]);
   });
 
-  test('a resume keeps to the money of the day in skein.yaml, and takes no other limit from there', async () => {
+  test('resume applies the daily budget from skein.yaml, but no other limit from it', async () => {
     const repository = mkdtempSync(join(tmpdir(), 'skein-day-'));
     writeFileSync(join(repository, 'skein.yaml'), 'limits: { cost: 3, cost-day: 5 }\n');
     const asked: unknown[] = [];
@@ -179,7 +179,7 @@ describe('what loosens asks again', () => {
     expect(asked).toMatchObject([{ costMax: null, costDayMax: 5_000_000 }]);
   });
 
-  test('whoever ends a halt or a freeze is told how a run goes on that stopped for it', async () => {
+  test('lifting a halt or freeze prints how to resume the runs that it stopped', async () => {
     for (const args of [
       ['resume', 'halt/5'],
       ['thaw', '12'],
@@ -190,8 +190,8 @@ describe('what loosens asks again', () => {
   });
 });
 
-describe('looking at runs', () => {
-  test('status shows tasks, pids, memory, disk and cost by lease; a dead host is interrupted, with the line that goes on', async () => {
+describe('inspecting runs', () => {
+  test('status shows tasks, pids, memory, disk and cost, and the resume command for a crashed run', async () => {
     const { out } = await skein(['status'], { ...plain, world: fleetOf(stored()) }).done;
     expect(out).toContain('run 12  interrupted  1/3 done  1 not done');
     expect(out).toContain('\n  skein resume 12\n');
@@ -207,7 +207,7 @@ describe('looking at runs', () => {
     expect(Check(RunSummary, document.summary)).toBe(true);
   });
 
-  test('status says what the next run would not start for, also when the last one is over', async () => {
+  test('status shows what would block the next run, even after the last one has ended', async () => {
     const lunch = { id: 'halt/5', scope: 'global', level: 'HALTED', by: 'ada', reason: 'lunch', at: 0, confirmed: [] } as const;
     const reading = { ...stored()!.reading!, view: view([]) };
     const world = fleetOf({ ...stored(), reading, halts: async () => ({ ok: true, value: [lunch] }) });
@@ -215,7 +215,7 @@ describe('looking at runs', () => {
     expect(out).toMatch(/^halt\/5: everything is HALTED by ada: lunch\n {2}to lift it: skein resume halt\/5\n/);
   });
 
-  test('runs lists them newest first and says which to resume', async () => {
+  test('skein runs lists runs newest first and marks those to resume', async () => {
     const { out } = await skein(['runs'], { ...plain, world: fleetOf(stored()) }).done;
     const rows = out.split('\n');
     expect(rows[0]).toBe('12  interrupted  1 of 3 tasks done  2026-01-02 10:00  skein/12');
@@ -223,14 +223,14 @@ describe('looking at runs', () => {
     expect(rows.at(-2)).toBe('skein resume 12');
   });
 
-  test('runs open says what was tried and where to start from', async () => {
+  test('skein runs open shows the attempts of unfinished tasks and where to continue', async () => {
     const { out } = await skein(['runs', 'open', '12'], { ...plain, world: fleetOf(stored()) }).done;
     expect(out).toContain('○ lex  speed up the lexer');
     expect(out).toContain('      check failed  npm test: parse > empty input was green and is red\n');
     expect(out).toContain('      git cherry-pick -n cccccccccccc\n');
   });
 
-  test('prune passes its bounds on and changes nothing in a dry run', async () => {
+  test('prune passes on its limits and changes nothing in a dry run', async () => {
     const seen: unknown[] = [];
     const world = fleetOf({ prune: async (options) => (seen.push(options), ['3', '4']) });
     const { out } = await skein(['runs', 'prune', '--keep', '5', '--dry-run'], { ...plain, world }).done;
@@ -266,7 +266,7 @@ describe('land and pr', () => {
     );
   });
 
-  test('a dirty tree refuses the landing with exit 1 and what to do', async () => {
+  test('land refuses a dirty tree with exit code 1 and advice', async () => {
     const problem = {
       kind: 'refused' as const,
       what: 'the working tree has changes: src/a.ts',
@@ -280,7 +280,7 @@ describe('land and pr', () => {
     expect([code, err]).toEqual([1, 'skein: the working tree has changes: src/a.ts\nnext:  git stash, then skein land 12\n']);
   });
 
-  test('pr prints title and body with what changed, verdicts, open tasks and cost where gh is missing', async () => {
+  test('pr prints the title and body with changes, verdicts, open tasks and cost if gh is missing', async () => {
     const { out } = await skein(['pr', '12'], { ...plain, world: fleetOf({ ...stored(), publish }) }).done;
     expect(out.split('\n')[0]).toBe('fix the parser');
     expect(out).toContain('- 1 file, +14 -3');
@@ -291,7 +291,7 @@ describe('land and pr', () => {
   });
 });
 
-describe('mistakes', () => {
+describe('usage errors', () => {
   test.each([
     [['rnu'], 'skein: unknown command "rnu"; did you mean run?'],
     [['run', '--max-minuets', '3'], 'skein: skein run has no flag --max-minuets; did you mean --max-minutes?'],
@@ -299,7 +299,7 @@ describe('mistakes', () => {
     [['runs', 'shwo'], 'skein: skein runs has no subcommand "shwo"; did you mean show?'],
     [['status', 'latest'], 'skein: "latest" is not a run number, such as 12'],
     [['run', '--fail-on', 'red'], 'skein: --fail-on accepts only "open" or "none", not "red"'],
-  ])('%j is exit 2 with the nearest word and what to do', async (args, first) => {
+  ])('%j exits with 2 and suggests a correction', async (args, first) => {
     const { code, out, err } = await skein(args, plain).done;
     expect([code, out, err.split('\n')[0]]).toEqual([2, '', first]);
     expect(err).toContain('next:  ');

@@ -35,7 +35,7 @@ const world = (...views: readonly RunView[]) =>
   });
 
 describe('skein compare', () => {
-  test('puts two runs of the same tasks side by side, what was said against what was verified', async () => {
+  test('shows claimed and verified results of two runs of the same tasks side by side', async () => {
     const { code, out } = await skein(['compare', '1', '2'], { ...plain, world: world(first, second) }).done;
     expect(code).toBe(0);
     expect(out.replaceAll('\n', ' ')).toContain(
@@ -47,7 +47,7 @@ describe('skein compare', () => {
     expect(out).toMatch(/lex +rejected after 2 attempts, 1 min 30 s, \$0\.52 +finished, 20 s/);
   });
 
-  test('says when they were not asked the same question, and compares what is common', async () => {
+  test('notes when two runs had different tasks, and compares the common ones', async () => {
     const other = run('2', [task('parse', 'fix the parser'), task('docs', 'write it down')], 'e'.repeat(40));
     const { out } = await skein(['compare', '1', '2'], { tty: 'none', world: world(first, other) }).done;
     const document: unknown = JSON.parse(out);
@@ -86,7 +86,7 @@ describe('skein compare', () => {
     expect(out).toMatch(/lex +finished, 1 min, \$0\.42 +not attempted +not attempted/);
   });
 
-  test('a run in which nobody tried anything says so', async () => {
+  test('reports a run without any attempts', async () => {
     const { out } = await skein(['compare', '2'], { ...plain, world: world(run('2', [])) }).done;
     expect(out).toContain('There are no attempts to compare.');
   });

@@ -21,7 +21,7 @@ const json = async (args: string[]): Promise<{ code: number; document: Record<st
 };
 
 describe('skein contracts', () => {
-  test('lists every contract with its number, and all of its terms for programs', async () => {
+  test('lists every contract with its number, and with all its settings in JSON', async () => {
     const { code, out } = await skein(['contracts'], plain).done;
     expect([code, out]).toEqual([0, expect.stringMatching(/^ +413 {2}order\.intent\.route\.v2 .* gated +[0-9a-f]{12}$/m)]);
     const { document } = await json(['list']);
@@ -33,7 +33,7 @@ describe('skein contracts', () => {
     });
   });
 
-  test('shows one by its type, an older name, or its name without a version: then the newest', async () => {
+  test('shows a contract by type or former name, and the newest version by default', async () => {
     for (const [word, type] of [
       ['order.intent.route.v1', 'order.intent.route.v1'],
       ['order.intent.route', 'order.intent.route.v2'],
@@ -50,14 +50,14 @@ describe('skein contracts', () => {
     expect(out).toContain('"load_factor"');
   });
 
-  test('a change that everybody understands is exit 0, with what to raise', async () => {
+  test('exits with 0 for a compatible change and names the version bump', async () => {
     const after = file('grown.json', closed({ a: { type: 'integer' }, b: { type: 'string' } }));
     const { code, out } = await skein(['contracts', 'check', before, after], plain).done;
     expect([code, out]).toEqual([0, expect.stringContaining('minor: old and new are compatible; raise minor')]);
     expect((await json(['check', before, before])).document).toMatchObject({ bump: 'none' });
   });
 
-  test('a change that breaks somebody is exit 1, with the place, the rule and a document that shows it', async () => {
+  test('exits with 1 for a breaking change, with its path, rule and a counterexample', async () => {
     const after = file('narrower.json', closed({ a: { type: 'integer', maximum: 10 } }));
     const { code, document } = await json(['check', before, after]);
     expect([code, document]).toMatchObject([
@@ -71,13 +71,13 @@ describe('skein contracts', () => {
     expect(out).toContain('      /a must be <= 10\n      {"a":11}\n');
   });
 
-  test('what cannot be decided is refused, and says so', async () => {
+  test('refuses a change whose compatibility cannot be decided', async () => {
     const remote = file('remote.json', { $ref: 'https://example.com/other.json' });
     const { code, out } = await skein(['contracts', 'check', before, remote], plain).done;
     expect([code, out]).toEqual([1, expect.stringContaining('undecided, so treated as breaking')]);
   });
 
-  test('a contract that was written down can be checked against the one that is built in', async () => {
+  test('checks an exported contract against the built-in one', async () => {
     const { document } = await json(['show', 'fleet.event.offer.v1']);
     const kept = file('offer.json', document);
     expect(await json(['check', kept, 'fleet.event.offer.v1'])).toMatchObject({ code: 0, document: { bump: 'none' } });
@@ -88,7 +88,7 @@ describe('skein contracts', () => {
     });
   });
 
-  test('what it wrote itself and is no contract is not compared: as a schema it would allow anything, and so never break', async () => {
+  test('refuses to compare JSON output that is neither a contract nor a schema', async () => {
     for (const args of [['asyncapi'], ['list'], ['show', 'no.such.thing']]) {
       const kept = file('kept.json', (await json(args)).document);
       const { code, err } = await skein(['contracts', 'check', kept, kept], plain).done;
@@ -109,7 +109,7 @@ describe('skein contracts', () => {
     [['check', join(directory, 'none.json'), before], 4, `cannot read ${join(directory, 'none.json')}`],
     [['check', file('broken.json', '{'), before], 4, `cannot read ${join(directory, 'broken.json')}`],
     [['check', file('large.json', ' '.repeat(1_048_577)), before], 4, 'is larger than 1 MiB'],
-  ])('a mistake in %j is exit %i with what to do', async (args, exit, what) => {
+  ])('the invalid arguments %j exit with %i and advice', async (args, exit, what) => {
     const { code, out, err } = await skein(['contracts', ...args], plain).done;
     expect([code, out, err]).toEqual([exit, '', expect.stringContaining(what)]);
     expect(err).toContain('next:  ');

@@ -31,7 +31,7 @@ async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocu
 
 const about = ({ findings }: DoctorDocument, name: string) => findings.find((one) => one.about === name);
 
-test('a repository that is fit stays as it was: not even .skein is made', async () => {
+test('changes nothing in a healthy repository, and does not create .skein', async () => {
   const top = repository('doctor', CALCULATOR);
   const { code, document, page } = await doctor(top);
   expect([code, document.fit, existsSync(join(top, '.skein'))]).toEqual([0, true, false]);
@@ -40,7 +40,7 @@ test('a repository that is fit stays as it was: not even .skein is made', async 
   expect(page).toMatch(/^ {2}✓ node +\d+\.\d+\.\d+$/m);
 });
 
-test('what is broken, newer, halted or waits for a person is named with what to do next', async () => {
+test('reports damaged, newer, halted or waiting state with the next step', async () => {
   const top = repository('doctor-ill', CALCULATOR);
   const home = join(top, '.skein');
   for (const run of ['3', '4']) mkdirSync(join(home, 'runs', run), { recursive: true });
@@ -105,7 +105,7 @@ test('it warns without a repository, and exits with 4 for an old git or unreadab
   }
 });
 
-test('every package that is optional is asked about', () => {
+test('checks for every optional peer dependency', () => {
   const { peerDependencies } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
     peerDependencies: Record<string, string>;
   };

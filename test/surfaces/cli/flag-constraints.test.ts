@@ -124,7 +124,7 @@ test.each([
   ['memory agreement --timeout', { [`${CONSENSUS_MS_MAX}ms`]: CONSENSUS_MS_MAX, [`${CONSENSUS_MS_MAX + 1}ms`]: REFUSED }],
   ['simulate --hosts', { [SIMULATION.hostsMax]: SIMULATION.hostsMax, [SIMULATION.hostsMax + 1]: REFUSED }],
   ['simulate --agents', { [SIMULATION.agentsMax]: SIMULATION.agentsMax, [SIMULATION.agentsMax + 1]: REFUSED }],
-])('skein %s keeps its notations', (line, cases) => {
+])('skein %s still accepts its value formats', (line, cases) => {
   const read = (text) => {
     const parsed = parse([...line.split(' '), text]);
     return [text, parsed.ok ? parsed.value.value(line.split('--')[1]) : REFUSED];

@@ -26,7 +26,7 @@ test('the overview fits on one screen, with commands for runs and for fleets', a
   expect(lines.at(-2)).toContain('skein help --all');
 });
 
-test('only the further controls of the full overview name ways to stop work other than halt and cancel', async () => {
+test('the overview lists stop commands other than halt and cancel only under further controls', async () => {
   const others = /--kill|reduce|freeze|thaw|task cancel/;
   const [before, further, after] = (await help('--all')).split(/Further controls:\n(.*?)\n\n/s);
   const labels = further.split('\n').map((line) => line.trim().split('  ')[0]);
@@ -35,13 +35,13 @@ test('only the further controls of the full overview name ways to stop work othe
   expect(COMMANDS.halt.commonFlags).not.toContain('kill');
 });
 
-test('flags, summaries and settings leave the word "land" to skein land', () => {
+test('flags, summaries and settings use the word "land" only for skein land', () => {
   const { land: _, ...others } = COMMANDS;
   const texts = [others, SCHEMAS['skein-yaml.v1.json']].map((table) => JSON.stringify(table)).join('');
   expect(texts.match(/.{20}(?<!skein )\bland(s|ed|ing)?\b/gi)).toBeNull();
 });
 
-test('skein fleet is still a name of skein shards', async () => {
+test('skein fleet is still an alias of skein shards', async () => {
   expect(await help('fleet')).toBe(await help('shards'));
   expect((await skein(['fleet', 'spawnx']).done).err).toContain('did you mean spawn?');
 });

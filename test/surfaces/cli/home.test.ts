@@ -95,7 +95,7 @@ describe('halt', () => {
     expect([desk.seen.aborted, other.seen.aborted]).toEqual([1, 0]);
   });
 
-  test('a target that matches nothing fails, and still holds for what starts later', async () => {
+  test('a target that matches nothing is an error, but still halts matching work that starts later', async () => {
     await flowOf('desk');
     for (const target of ['agent/wrok', 'agent:desk/wrok', 'venue/y', 'host/flow/dsek', 'fleet/later'])
       expect(await skein('halt', target)).toMatchObject({ code: 1, unknown: expect.arrayContaining(['host/flow/desk']) });
@@ -109,7 +109,7 @@ describe('halt', () => {
     await flow.settled();
   });
 
-  test('an idle agent and a stopped flow are matches', async () => {
+  test('an idle agent and a stopped flow are valid targets', async () => {
     const { flow } = await flowOf('desk');
     for (const target of ['agent/work', 'venue/x']) expect((await skein('freeze', target)).code).toBe(0);
     await flow.close();
@@ -136,7 +136,7 @@ describe('halt', () => {
     }
   });
 
-  test('hosts of two realms with one name both answer', async () => {
+  test('hosts with the same name in two realms both acknowledge', async () => {
     for (const realm of ['a', 'b']) await keep(openHost({ realm, name: 'same', home, rooms: [], peers: 'none' }));
     expect((await skein('halt')).answers.map(({ host }) => host).toSorted()).toEqual(['host/a/same', 'host/b/same']);
   });
@@ -192,7 +192,7 @@ describe('inspection', () => {
     });
   });
 
-  test('dlq finds the letters of every host', async () => {
+  test('dlq finds the dead letters of every host', async () => {
     for (const name of ['a', 'b']) {
       const { flow } = await flowOf(name);
       await flow.send(Job, { does: 'fail' });
@@ -297,7 +297,7 @@ describe('memory', () => {
     expect((await skein('memory', 'recall', 'kettles', '--host', 'desk')).found).toHaveLength(1);
   });
 
-  test('an open encrypted memory answers only to its passphrase', async () => {
+  test('an open encrypted memory still requires its passphrase', async () => {
     const memory = await keep(openMemory({ home, passphrase: 'open sesame' }));
     await memory.learn({ text: 'the vault is in room 12' });
     for (const [key, code] of [

@@ -24,7 +24,7 @@ async function skein(cwd: string, ...args: string[]): Promise<{ code: number; ou
   return { code, out, document: (out.startsWith('{') ? JSON.parse(out) : {}) as Record<string, unknown> };
 }
 
-test('writes what was found, changes nothing in a run but the reproduction, never overwrites and says what would change', async () => {
+test('writes the detected settings to skein.yaml, and shows a diff instead of overwriting an existing file', async () => {
   const top = repository('init', CALCULATOR);
   const path = join(top, 'skein.yaml');
   const before = (await skein(top, 'plan', '--reproduce')).document;
@@ -36,10 +36,10 @@ test('writes what was found, changes nothing in a run but the reproduction, neve
   expect([written.code, Check(SCHEMAS['init.v1.json']!, written.document)]).toEqual([0, true]);
   expect(readFileSync(path, 'utf8')).toBe(printed.out);
   // The sources must not change: only a detected check follows a change's own scripts. A note says that the file is not committed.
-  const saidAside = (plan: Record<string, unknown>): unknown => ({ ...plan, notes: [] });
+  const withoutNotes = (plan: Record<string, unknown>): unknown => ({ ...plan, notes: [] });
   const after = (await skein(top, 'plan')).document;
   expect((after.commands as unknown[]).length).toBeGreaterThan(0);
-  expect(saidAside(after)).toEqual(saidAside(before));
+  expect(withoutNotes(after)).toEqual(withoutNotes(before));
 
   expect((await skein(top, 'plan', '--check', 'true')).document.commands[0].source).toBe('--check');
 

@@ -33,7 +33,7 @@ async function terminal(home, ...args) {
   return out.replaceAll(/\s+/g, ' ');
 }
 
-test('explain and dlq tell a result, a thrown error and an invalid result apart', async () => {
+test('explain and dlq distinguish a result, a thrown error and an invalid result', async () => {
   const app = await opened(fleet({ name: 'shop', agents: [desk, pricer] }));
   const sent = await Promise.all(['fine', 'throw', 'wrong'].map((kind) => app.send(Ask, kind, kind)));
   await Promise.allSettled(sent.map(({ id }) => app.result(id)));
@@ -67,13 +67,13 @@ test("status lists a fleet's memory beside the other memories", async () => {
   expect(await terminal(app.home, 'status')).toMatch(/memories (?=.*shop running)(?=.*notes stopped)/);
 });
 
-test("a policy with a contract's short name is told the full one", async () => {
+test("a policy that uses a contract's short name gets a hint with the full name", async () => {
   const policy = 'forbid (principal, action == Action::"price", resource);';
   const opening = async () => fleet({ name: 'shop', agents: [desk, pricer], policy }).open({ home: newHome() });
   await expect(opening()).rejects.toThrow('instead of "price", write Action::"app.event.price.v1"');
 });
 
-test('explain tells each attempt of a task, and mistakes around a run name the remedy', async ({ annotate }) => {
+test('explain shows each attempt of a task, and usage errors for runs name the remedy', async ({ annotate }) => {
   await annotate('starts a run and several commands');
   const script = '#!/bin/sh\nif grep -q bad a; then echo ok >a; echo hi >NOTES.md; echo Added it.; else echo bad >a; fi\n';
   const project = scratchProject({ git: true, files: { a: 'ok\n', 'agent.sh': script, 'plain.sh': 'true\n' } });
@@ -117,7 +117,7 @@ test('status loads no schema library, PostgreSQL code or flow engine for a stopp
   expect(files.length).toBeLessThanOrEqual(300);
 });
 
-test("explain tells a model's answer with its cost, and shows no stored type annotations", async () => {
+test("explain shows a model's answer with its cost and without stored type annotations", async () => {
   const model = aiModel((await modelServer()).url);
   const price = { inputPerMillion: 3, outputPerMillion: 15 };
   const helper = agent('helper', { offers: [Ask] }, async (prompt, ctx) => {
@@ -136,7 +136,7 @@ test("explain tells a model's answer with its cost, and shows no stored type ann
   expect(await terminal(app.home, 'explain', 'hi', '--trace')).not.toContain('superjson');
 });
 
-test('explain tells who bid what, who declined and who won', async () => {
+test('explain shows who bid what, who declined and who won', async () => {
   const bidder = (name, usd) => shard(name, { offers: [Ask], bid: () => usd }, () => name);
   const app = await opened(fleet({ name: 'shop', agents: [bidder('expert', 2), bidder('junior', 0.1), bidder('idle', null)] }));
   await app.result((await app.send(Ask, 'hi', 'hi')).id);

@@ -16,7 +16,7 @@ function person(...answers) {
   return { wants, questions, hasState: () => existsSync(join(repository, '.skein')) };
 }
 
-describe('the question about reproductions', () => {
+describe('the prompt that offers reproduction tests', () => {
   it.each([
     [[''], true],
     [['N'], false],

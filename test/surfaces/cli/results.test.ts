@@ -40,7 +40,7 @@ test('the JSON and the pull request show them too, with the message as plain tex
   expect(body).toMatch(/^I added a placeholder.*\n@&#8203;ada &lt;b>Which rules/);
 });
 
-test("a pull request for one task has its explanation, follow-ups and cost, and refers to nothing by a user's words", () => {
+test('a pull request for one task has its explanation, follow-ups and cost, with mentions and links in user text escaped', () => {
   const parse = task('parse', 'Closes #7 for @ada at https://example.invalid', { attempts: [attempt({ cost: 250_000 })] });
   const asked = { ...parse, spec: { ...parse.spec, text: `<!-- end --> ${'x'.repeat(32_000)}` } };
   const again = task('parse.2', 'Again', { follows: 'parse', attempts: [attempt({ cost: 500_000, said: 'Renamed it.' })] });
@@ -94,7 +94,7 @@ describe('a conflict', () => {
     expect(await summaryOf(task('a', 'A', { state: 'open', attempts }))).toContain(`${named}\n`);
   });
 
-  test('is in the JSON, the events and the story', () => {
+  test('appears in the JSON, the events and the explanation', () => {
     expect(taskDocument('12', resolved)).toMatchObject({ attempts: [{ conflict }, { resolves: 1 }], combined: ['NEWS.md'] });
     expect(eventsBetween(null, view([resolved]))).toContainEqual(expect.objectContaining({ type: 'attempt-ended', conflict }));
     expect(JSON.stringify(taskStory('12', resolved, [{ at: T0 }]))).toMatch(/conflict with lex.*\(resolution\).*NEWS.md/);

@@ -60,7 +60,7 @@ const RUN = ['run', 'tasks.md', '--agent', 'claude', '--no-reproduce'];
 const lines = (text: string): string[] => text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
 describe('skein run on a terminal', () => {
-  test('says what landed, what was refused and by which line, what is open and for whom, the cost, and what to do next', async () => {
+  test('summarizes landed, rejected and open tasks, the cost and the next step', async () => {
     const { code, out } = await whole(RUN, { env: { NO_COLOR: '1' } });
     expect(code).toBe(1);
     const said = lines(out);
@@ -129,7 +129,7 @@ describe('skein run on a terminal', () => {
     expect(lines(out)).toContain('with the new functions emptied, it failed');
   });
 
-  test('a report that cannot be written or made is a note and fails nothing', async () => {
+  test('prints a note instead of failing if the report cannot be written', async () => {
     const full = { kind: 'missing', what: 'the disk is full', details: [], next: '' } as const;
     const unwritten = await whole(RUN, { tty: 'none', fleet: { keepReport: async () => ({ ok: false, problem: full }) } });
     expect(JSON.parse(unwritten.out)).toMatchObject({ report: null, notes: [HINT, 'the disk is full'], exit: { code: 1 } });
@@ -140,7 +140,7 @@ describe('skein run on a terminal', () => {
     });
   });
 
-  test('says tasks, agents at once, most attempts and minutes, and the money cap before it starts anything', async () => {
+  test('prints the tasks and the concurrency, attempt, time and cost limits before it starts', async () => {
     const world = fleetOf({
       start: async () => ({ ok: false, problem: { kind: 'missing', what: 'no', details: [], next: '' } }),
     });
@@ -156,7 +156,7 @@ describe('skein run on a terminal', () => {
     expect((await skein(RUN, { world: fleetOf({ plan, start }), width: 120 }).done).err).toContain('no cost limit');
   });
 
-  test('what an agent prints cannot move the cursor', async () => {
+  test('agent output cannot move the cursor', async () => {
     const { out, err } = await whole(RUN, { env: { NO_COLOR: '1' } });
     expect(out).not.toContain('\u001b');
     // Only the painter's own two sequences: up n lines, clear to the end.
@@ -181,7 +181,7 @@ describe('skein run on a terminal', () => {
     expect(err.endsWith('\u001b[0J')).toBe(true);
   });
 
-  test('colour is for exceptions: vermilion for what was refused, violet for a conflict, dim for what is well', async () => {
+  test('colours rejections vermilion and conflicts violet, and dims successes', async () => {
     const { out, err } = await whole(RUN);
     expect(out).toContain('\u001b[38;5;202mcheck failed\u001b[0m');
     expect(out).toContain('\u001b[2m✓\u001b[0m');
@@ -194,7 +194,7 @@ describe('skein run on a terminal', () => {
   });
 });
 
-describe('skein run for programs', () => {
+describe('skein run with JSON output', () => {
   test('prints exactly one JSON document on stdout, and it fits the schema', async () => {
     for (const setting of [{ tty: 'none' }, { tty: 'stderr' }] as const) {
       const { out, code } = await whole(RUN, setting);
@@ -211,7 +211,7 @@ describe('skein run for programs', () => {
     expect(Check(RunSummary, JSON.parse(out))).toBe(true);
   });
 
-  test('a cost that was not reported is the word unknown, never 0', async () => {
+  test('shows an unreported cost as unknown, never as 0', async () => {
     const { out } = await whole(RUN, { tty: 'none' });
     const summary = JSON.parse(out) as RunSummary;
     expect(summary.tasks[1]!.attempts.map((each) => each.cost)).toEqual([420_000, 'unknown']);
@@ -232,7 +232,7 @@ describe('skein run for programs', () => {
     expect(events.filter((event) => event.type === 'attempt-ended' && event.task === 'lex')).toHaveLength(2);
   });
 
-  test('a problem is one document too, with its exit code', async () => {
+  test('prints an error as one JSON document with its exit code', async () => {
     const problem = { kind: 'missing' as const, what: '/nowhere is not a git repository', details: [], next: 'git init' };
     const world = fleetOf({ prepare: async () => ({ ok: false, problem }) });
     const { code, out, err } = await skein(RUN, { tty: 'none', world }).done;
@@ -245,7 +245,7 @@ describe('skein run for programs', () => {
 });
 
 describe('skein run without tasks or without agents', () => {
-  test('says which checks there are, what they say, and the exact line that would use an agent found on PATH', async () => {
+  test('prints the checks, their results and the command that would use an agent found on PATH', async () => {
     const red = verdict({ check: 'npm run lint', status: 'red', passed: 0, findings: 2 });
     const tool = verdict({ check: 'make check', status: 'unavailable', passed: 0, cause: 'make: not found' });
     const baseline = { ...view([]).run.baseline!, verdicts: [verdict(), red, tool], unstable: ['npm test: a > b'], serial: true };
@@ -274,7 +274,7 @@ describe('skein run without tasks or without agents', () => {
     expect(stripVTControlCharacters(out)).toMatch(/^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m);
   });
 
-  test('tasks without an agent start nothing, and each line that would is printed', async () => {
+  test('starts no task without an agent, and suggests commands that name one', async () => {
     const plan = prepared();
     const world = fleetOf({ plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } } });
     const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], { world, env: { NO_COLOR: '1' } }).done;
@@ -284,7 +284,7 @@ describe('skein run without tasks or without agents', () => {
 });
 
 describe('stopping', () => {
-  test('Ctrl-C once drains, twice kills, and both are said', async () => {
+  test('the first Ctrl-C drains and the second kills, each with a message', async () => {
     const live = new FakeRun(working());
     const call = skein(RUN, { world: fleetOf({ live }), env: { NO_COLOR: '1' } });
     await live.followed;
@@ -320,7 +320,7 @@ describe('stopping', () => {
     expect((await whole(RUN, { last: view(working().tasks, { phase, reason }) })).code).toBe(expected);
   });
 
-  test('a halted run names the halt that stopped it, and what was killed does not go on', async () => {
+  test('a halted run names its halt, and a killed run cannot be resumed', async () => {
     const row = { scope: 'global', level: 'HALTED', by: 'ada', reason: '', at: 0, confirmed: [] } as const;
     const last = view([task('parse', 'fix the parser', { state: 'ready' })], {
       phase: 'stopped',
@@ -342,13 +342,13 @@ describe('stopping', () => {
     expect(await ended([{ ...row, id: 'halt/2', level: 'KILLED' }])).toMatch(/parser +killed: cannot be resumed\n/);
   });
 
-  test('everything given landed is exit 0, and what nobody gave counts only with --fail-on open', async () => {
+  test('exits with 0 if all requested tasks landed, and counts discovered tasks only with --fail-on open', async () => {
     const tasks = [task('parse', 'fix the parser'), task('lint', 'make lint green', { state: 'open', given: false })];
     expect((await whole(RUN, { last: view(tasks) })).code).toBe(0);
     expect((await whole([...RUN, '--fail-on', 'open'], { last: view(tasks) })).code).toBe(1);
   });
 
-  test('a task that nobody may try says why, whole in the report', async () => {
+  test('a task that no agent may attempt has the full reason in the report', async () => {
     const detail = `denied: forbidden by infra-is-for-people, decision effect/${'host/'.repeat(8)}2@${'d1'.repeat(32)}`;
     const last = view([task('move', 'move it', { state: 'open', attempts: [], detail })]);
     const { out, err } = await whole(RUN, { last, env: { NO_COLOR: '1' } });
@@ -365,7 +365,7 @@ describe('stopping', () => {
     );
   });
 
-  test('a host that dies is a sentence and a command, not a stack trace', async () => {
+  test('a host crash prints a message and a next command instead of a stack trace', async () => {
     const live = new FakeRun(working());
     const call = skein(RUN, { world: fleetOf({ live }), env: { NO_COLOR: '1' } });
     await live.followed;
@@ -378,7 +378,7 @@ describe('stopping', () => {
   });
 });
 
-describe('skein run without anybody to do the tasks', () => {
+describe('skein run without an available agent', () => {
   const base = prepared();
   const nobody = { ...base, spec: { ...base.spec, agents: [] } };
   const rows = [{ run: '3', phase: 'finished' as const, reason: 'done', startedAt: 0, tasks: 0, landed: 0, branch: 'skein/3' }];
@@ -391,7 +391,7 @@ describe('skein run without anybody to do the tasks', () => {
   };
   const world = (): World => fleetOf({ plan: { ok: true, value: nobody }, rows, reading });
 
-  test('rehearses the plan with what an earlier run measured, starts nothing, and says what to type', async () => {
+  test("simulates the plan with an earlier run's measurements and suggests a command", async () => {
     const seen = world();
     const { code, out, err } = await skein(['run', 'tasks.md'], { world: seen, env: { NO_COLOR: '1' }, width: 120 }).done;
     expect(code).toBe(4);
@@ -403,7 +403,7 @@ describe('skein run without anybody to do the tasks', () => {
     expect(err).toContain('skein run tasks.md --agent codex');
   });
 
-  test('does the same where the agent that was asked for is not to be had', async () => {
+  test('simulates the plan if the requested agent is unavailable', async () => {
     const seen = world();
     const missing = { kind: 'missing' as const, what: 'agent claude: claude is not on PATH', details: [], next: 'install it' };
     const absent = fleetOf({
@@ -418,7 +418,7 @@ describe('skein run without anybody to do the tasks', () => {
   test.each([
     ['run', ProblemDocument, 4],
     ['plan', PlanDocument, 0],
-  ] as const)('%s has it in its document, called a rehearsal', async (verb, schema, exit) => {
+  ] as const)('%s includes the simulated plan in its JSON as a rehearsal', async (verb, schema, exit) => {
     const { code, out } = await skein([verb, 'tasks.md'], { world: world(), tty: 'none' }).done;
     const document: unknown = JSON.parse(out);
     expect(code).toBe(exit);

@@ -43,7 +43,7 @@ describe('signals to a real process', () => {
     for (const line of err.trimEnd().split('\n')) expect(JSON.parse(line)).toMatchObject({ schema: 'skein.run-event.v1' });
   });
 
-  test.each(['SIGTERM', 'SIGHUP'] as const)('%s ends it at once with its summary', async (signal) => {
+  test.each(['SIGTERM', 'SIGHUP'] as const)('%s stops the run at once and prints its summary', async (signal) => {
     const run = skein('run', '-m', 'fix it');
     await run.said('"state":"working"');
     child!.kill(signal);
@@ -51,7 +51,7 @@ describe('signals to a real process', () => {
     expect([code, (JSON.parse(out) as { reason: string }).reason]).toEqual([1, 'killed']);
   });
 
-  test('a reader that goes away ends the output, not the run', async () => {
+  test('a closed output pipe does not stop the run', async () => {
     const run = skein('run', '-m', 'fix it');
     await run.said('"state":"working"');
     child!.stdout!.destroy();
@@ -60,7 +60,7 @@ describe('signals to a real process', () => {
   });
 });
 
-test('what every call loads is small: no schema, no YAML, no runtime before a verb asks for them', () => {
+test('startup loads no schema, YAML or runtime code until a command needs it', () => {
   const seen = new Set<string>();
   const packages = new Set<string>();
   const visit = (url: URL): void => {

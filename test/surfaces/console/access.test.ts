@@ -99,7 +99,7 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     await ui.page.keyboard.press('Escape');
   }
 
-  test('someone without a role is turned away, and someone with one returns to their link', async () => {
+  test('sign-in refuses a user without a role, and returns a user with one to the requested page', async () => {
     await ui.see('Continue to sign in');
     await ui.checkScreen('access-sign-in');
     await follow('Continue to sign in');
@@ -138,7 +138,7 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     expect(await call('/api/v1/me')).toBe('unauthenticated');
   });
 
-  test('on loopback too, an assertion counts once and for one request, until its passkey is revoked', async ({
+  test('a passkey assertion is valid once, for one request and until revocation, also on loopback', async ({
     onTestFinished,
   }) => {
     const tokens = 'tokens: { ci: { file: t, roles: [operator] } }';

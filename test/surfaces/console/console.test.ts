@@ -23,7 +23,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     expect(closed).toMatchObject([{ status: 'fulfilled' }]);
   });
 
-  it('shows the mesh as it changes, and what can be done for a sector', async () => {
+  it('shows live mesh state and the actions for a sector', async () => {
     await ui.goto('/mesh');
     await ui.see('No mesh is running');
     await ui.see('skein up');
@@ -35,7 +35,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     await ui.checkView((await ui.hash()).slice(1), { name: 'shell-mesh', shows: 'skein mesh thaw sector/0' });
   });
 
-  it('answers a question in the words of the mesh', async () => {
+  it('answers a natural-language question about the mesh', async () => {
     const { keyboard } = ui.page;
     await keyboard.press('/');
     await keyboard.type('what is happening in sector 0?');
@@ -73,7 +73,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     await ui.see('halt/1', '.halted');
   });
 
-  it('lets nobody in without the token or under another name, and ends no halt', async () => {
+  it('refuses requests without the token or with a foreign Host header, and cannot lift a halt', async () => {
     const { origin, hash } = new URL(api.url);
     expect((await fetch(`${origin}/live`)).status).toBe(401);
     const headers = { authorization: `Bearer ${hash.slice('#k='.length)}`, 'content-type': 'application/json' };

@@ -47,7 +47,7 @@ const routes = [
   }),
 ];
 
-describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout: 120_000 }, () => {
+describe.skipIf(noChromium)("with Chromium, the console's application shell", { timeout: 120_000 }, () => {
   let api: Api;
   let ui: ConsolePage;
   const ids = () => ui.page.locator('tbody td:first-child').allInnerTexts();
@@ -191,7 +191,7 @@ describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout
     await ui.see('live', '.connection');
   });
 
-  it('contains a view that fails to draw, and names an unknown page', async () => {
+  it('isolates a view that fails to render, and reports an unknown page', async () => {
     await ui.page.getByRole('link', { name: 'Broken' }).click();
     await ui.page.getByText('could not draw').waitFor();
     await expect.poll(() => ui.errors.splice(0).join(), { timeout: 60_000 }).toContain('the planted fault');

@@ -31,7 +31,7 @@ it('routes no edge through a node or off the canvas, with cycles, loops and any 
   }
 });
 
-it('would notice a straight edge that passes a node', () => {
+it('the crossing check detects a straight edge through a node', () => {
   const { centres, routes } = layOut(
     [
       { from: 'a', to: 'b' },

@@ -50,7 +50,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     expect([items.length, impedances]).toEqual([70, impedances.toSorted((a, b) => b - a)]);
   });
 
-  it('answer a question, a person from the inbox; markup stays text', async () => {
+  it('answer a question, a human member through the inbox, with markup escaped', async () => {
     await send('Ask', 'Question', MARKUP);
     await ui.page.locator('.send-result').getByRole('link', { name: 'inbox' }).click();
     await ui.see(`ada asks desk`, '.inbox-card');
@@ -82,7 +82,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await ui.see(/69 of 70 members received it.*Delivered to the inbox.*desk.*Quarantined.*worker-69/s, '.send-result');
   });
 
-  it('get buttons or a form by the contract, a reason for an invalid answer, and may decline', async () => {
+  it('get buttons or a form from the contract, see validation errors, and may decline', async () => {
     const vote = app.mesh.gather(Vote, { who: 'ann', note: MARKUP }, { members: ['reviewer'] });
     const price = app.call(Price, { item: 'tea' });
     await ui.goto('/inbox?kind=request');
@@ -108,7 +108,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     expect(await task).toMatchObject({ outcome: 'failed', error: expect.stringContaining('ada declined: no broom') });
   });
 
-  it('that are away are named beside the current values', async () => {
+  it('are listed beside the current values while they are offline', async () => {
     const { token } = await app.createMemberToken({ members: ['kiosk'], ...LONG_LEASE });
     const { joined } = await remote({ url: api.origin, token, members: ['kiosk'], actions: [Switch], commit() {} });
     await app.mesh.act(Switch, { version: 1 }, { ...SAFE, keep: true });

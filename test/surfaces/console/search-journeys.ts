@@ -45,7 +45,7 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     await ui.see(/^2$/, '.cause-count');
   });
 
-  it("cancels what a fleet's counter leads to", async () => {
+  it("cancels the messages that a fleet's counter links to", async () => {
     const { ui } = setting();
     await ui.goto('/fleets');
     await ui.see(/^1$/, 'td[data-title=Unfinished] a');

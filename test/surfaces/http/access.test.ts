@@ -126,7 +126,7 @@ test('recorded names are short, plain and distinct', () => {
   expect(new Set(names).size).toBe(texts.length);
 });
 
-test("a session's streams end when it expires, and a person's oldest session makes room", () => {
+test("a session's streams end when it expires, and a user's oldest session is evicted at the limit", () => {
   vi.useFakeTimers();
   const sessions = new LoginSessions();
   const other = sessions.begin({ name: 'vic' }, 2000);

@@ -7,7 +7,7 @@ import { shop, take } from './shop.ts';
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the HTTP API', () => {
   const servers = useCluster();
 
-  it("reaches a cluster from a node's home and from a machine that is no node", async () => {
+  it("reaches a cluster from a node's state directory and from an outside machine", async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
     await cluster.open(shop(), { node: 'a' });
     const inside = await startApi({ home: cluster.homeOf('a') });

@@ -122,7 +122,7 @@ describe('a running fleet', () => {
     expect(found[3].items.at(-1)).toMatchObject({ kind: 'approval', status: 'waiting', detail: 'large refunds need a person' });
   });
 
-  it('refuses what it does not have', async () => {
+  it('refuses requests for unknown resources', async () => {
     const paths = [
       '/fleets/other',
       '/fleets/..%2F..',
@@ -195,7 +195,7 @@ describe('a running fleet', () => {
 });
 
 describe('a stopped fleet', () => {
-  it('shows the same, and says what was pruned', async () => {
+  it('shows the same data as when running, and notes pruned messages', async () => {
     const read = async () => [(await api.get('/fleets/desk')).body.agents, await list(), await timeline(ids.done)];
     const before = await read();
     await api.fleets[0].close();
@@ -227,7 +227,7 @@ it('shows plain flows and shards', async () => {
   );
 });
 
-it('knows the end of an input whose call was withdrawn, or whose message the policy gate refused', async () => {
+it('shows the final state of an input whose call was withdrawn or whose message the policy denied', async () => {
   const [Start, Ask] = ['start', 'ask'].map((name) => defineContract(name, Type.Object({ pays: Type.Boolean() })));
   const Pay = defineContract('race.intent.pay.v1', Type.Object({}), { risk: 'gated' });
   const agents = [

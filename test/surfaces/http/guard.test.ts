@@ -20,17 +20,17 @@ const failing = () => {
 };
 let now = 0;
 const open = [];
-const kept = (server) => ({ ...open[open.push(server) - 1], origin: server.origin ?? server.address });
+const trackServer = (server) => ({ ...open[open.push(server) - 1], origin: server.origin ?? server.address });
 beforeEach(() => void vi.spyOn(performance, 'now').mockImplementation(() => now));
 afterEach(async () => {
   vi.restoreAllMocks();
   await Promise.all(open.splice(0).map((server) => server.close()));
 });
 
-const api = async (options = {}) => kept(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options }));
+const api = async (options = {}) => trackServer(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options }));
 const probes = fleetProbes({ metrics: async () => failing(), readiness: async () => READY });
 const guarded = async (options, listener) =>
-  kept(await listen(createGuardedServer({ host: '127.0.0.1', ...options }, listener), 0, '127.0.0.1'));
+  trackServer(await listen(createGuardedServer({ host: '127.0.0.1', ...options }, listener), 0, '127.0.0.1'));
 
 /** The statuses of so many requests on one connection. */
 async function flood(origin: string, path: string, count: number) {
@@ -47,7 +47,7 @@ const SERVERS = [
     name: 'the health server of a run or a mesh',
     path: '/readyz',
     broken: '/metrics',
-    start: async () => kept(await serveHealth(0, failing, () => READY)),
+    start: async () => trackServer(await serveHealth(0, failing, () => READY)),
   },
   {
     name: 'skein a2a',
@@ -56,7 +56,7 @@ const SERVERS = [
       const cwd = newHome();
       const place = { repository: cwd, cwd, host: '127.0.0.1', port: 0, publicUrl: null };
       const { value } = await serveA2a({ ...place, version: '1', token: TOKEN, runFlags: [] });
-      return kept({ ...value, origin: new URL(value.url).origin });
+      return trackServer({ ...value, origin: new URL(value.url).origin });
     },
   },
   {
@@ -66,7 +66,7 @@ const SERVERS = [
     burst: 8000,
     start: async () => {
       const model = await guarded({}, (_, response) => response.end('{"data":[]}'));
-      return kept(await openModels({ servers: [new URL(model.origin)], port: 0, host: '127.0.0.1', atOnce: 1 }));
+      return trackServer(await openModels({ servers: [new URL(model.origin)], port: 0, host: '127.0.0.1', atOnce: 1 }));
     },
   },
 ];
@@ -117,7 +117,7 @@ test('neither a flood nor wrong tokens lock out a caller who is signed in', asyn
   expect([(await flood(origin, '/auth/methods', 2001)).at(-1), await me(TOKEN)]).toEqual([429, 200]);
 });
 
-test('credentials that are tried at once count too, for a while', async () => {
+test('concurrent unverified credentials count temporarily towards the sign-in rate limit', async () => {
   const requests = [];
   const { origin } = await guarded({}, (request, response) =>
     request.url === '/held' ? requests.push(request) : response.end(),
@@ -131,7 +131,7 @@ test('credentials that are tried at once count too, for a while', async () => {
   expect(await status('new')).toBe(200);
 });
 
-test('on a wide address, probes accept any Host and the API only its own', async () => {
+test('on a non-loopback address, probes accept any Host header and the API only its own', async () => {
   const { origin } = await api({ publicUrl: 'https://skein.example.com', serve: { probes, host: '0.0.0.0' } });
   const status = async (path, host) => (await ask(origin.replace('0.0.0.0', '127.0.0.1') + path, { host })).status;
   const statuses = [
@@ -152,7 +152,7 @@ test.each([
   expect([await from('192.0.2.7, 2001:db8::1'), await from('2001:db8:0:0:1::2'), await from('192.0.2.7')]).toEqual(statuses);
 });
 
-test('a request that never arrives is cut off', async () => {
+test('an incomplete request times out', async () => {
   const { origin } = await guarded({ requestMsMax: 50 }, () => {});
   const socket = connect(Number(new URL(origin).port), '127.0.0.1').on('error', () => {});
   socket.resume().write('GET / HTTP/1.1\r\n');

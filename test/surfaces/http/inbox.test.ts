@@ -17,7 +17,7 @@ afterAll(() => api.close());
 const order = (cents, note) => api.fleets[0].send(Order, { cents, note });
 const ledger = () => ledgerOf(api.home, 'host/flow/till');
 
-test('an approval is bound to the message that was shown, is given once, and names the person', async () => {
+test('an approval is bound to the displayed message, is given once, and records the approver', async () => {
   await order(9000, MARKUP);
   const [waiting] = await itemsOf(api, 'approval');
   expect(waiting).toMatchObject({
@@ -80,7 +80,7 @@ test('the inbox is paged by urgency, and a store that cannot be read is its firs
   rmSync(broken, { recursive: true });
 });
 
-test('a retried dead letter is handled, and the ledger names the person', async () => {
+test('a retried dead letter is handled, and the ledger names the operator', async () => {
   state.isBroken = false;
   const [letter] = (await api.get('/dead-letters?host=host/flow/till')).body.items;
   expect((await api.get(letterPath(letter))).body.history.at(-1).detail).toContain(MARKUP);
@@ -90,7 +90,7 @@ test('a retried dead letter is handled, and the ledger names the person', async 
   expect((await api.get('/dead-letters/..%2F..%2Fx/key')).status).toBe(404);
 });
 
-test('a conflict of a closed memory is resolved once, and the ledger names the person', async () => {
+test('a conflict in a closed memory is resolved once, and the ledger names the operator', async () => {
   const [conflict] = (await api.get('/memory-conflicts')).body.items;
   expect(conflict.sides.map(({ author }) => author).toSorted()).toEqual(['agent:memory/ann', 'agent:memory/bob']);
   const resolve = (body) =>
@@ -158,7 +158,7 @@ test('dead letters are paged oldest first and counted, in their own list and in 
   }
 });
 
-test('many requests share one read of a source, an action causes another, and a failure is not an empty list', async () => {
+test('requests share one read of a source until an action invalidates it, and a failed read is reported', async () => {
   let reads = 0;
   const source = new CachedSource('the tray', 3_600_000, async (_, reading) => {
     if (++reads > 1) throw new Error('it is jammed');

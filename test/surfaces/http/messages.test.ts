@@ -43,7 +43,7 @@ test('an idempotency key sends once, also beside other clients, and is refused f
   expect(again.body.id).toBe(sent.id);
 });
 
-test('mistakes are named, and a failed handler is a result', async () => {
+test("invalid requests get specific errors, and a handler's failure is returned as a result", async () => {
   const unknown = '0'.repeat(32);
   const deep = JSON.parse('['.repeat(2000) + ']'.repeat(2000));
   for (const [answer, status, text] of [

@@ -36,7 +36,7 @@ function browser({ origin } = server) {
   return { open, cookie, callbackOf, signIn: async (account: string) => open(await callbackOf(account)) };
 }
 
-test('a person signs in, and acts under their name for eight hours at most', async () => {
+test('a user signs in and acts under their own name for at most eight hours', async () => {
   const ada = browser();
   const before = Date.now();
   const { status, headers } = await ada.signIn('ada');
@@ -78,7 +78,7 @@ test('signing out ends the session and its streams', async () => {
   expect([await ended, (await vic.open('/api/v1/me', { cookie })).status]).toEqual(['cut', 401]);
 });
 
-test('a code counts once, in the browser that asked for it, and with its nonce and PKCE challenge', async () => {
+test('an authorization code is valid once, in the requesting browser, with its nonce and PKCE challenge', async () => {
   const [ada, other] = [browser(), browser()];
   const callback = await ada.callbackOf('ada');
   const cookie = ada.cookie();

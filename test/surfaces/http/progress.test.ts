@@ -54,7 +54,7 @@ test('a message can be delayed, and a search has pages and typed values', async 
   expect((await search('{"n":"7"}')).body.items).toEqual([]);
 });
 
-test('mistakes are named before a stream opens', async () => {
+test('invalid requests are refused before a stream opens', async () => {
   await api.fleets[0].send(News, 'rain', { id: 'news' });
   await stateOf('news').toBe('completed');
   for (const [answer, status, text] of [
@@ -74,7 +74,7 @@ test('mistakes are named before a stream opens', async () => {
   expect(await take(api.events(at('news', '/stream?agent=weekly')), 1)).toMatchObject([{ data: { data: 'weekly' } }]);
 });
 
-test('a stream is live, and resumes behind any event', async () => {
+test('a stream is live and can resume after any event', async () => {
   await send('talk', { id: 'live' });
   const events = [];
   for await (const event of api.events(at('live', '/stream')))
@@ -98,7 +98,7 @@ test('a thousand readers wait for a silent stream, and each gets all of it', asy
   expect([...texts]).toEqual([expect.stringMatching(/wrong[^]*🙂[^]*"completed"/)]);
 }, 60_000);
 
-test('the server holds little for a reader that has stopped', async () => {
+test('the server buffers little data for a stalled reader', async () => {
   await send('large', { id: 'large' });
   await stateOf('large').toBe('completed');
   const served = new Promise((resolve) => api.server.once('request', (_, response) => resolve(response)));

@@ -153,7 +153,7 @@ it('a search reads a bounded part of merged ledgers, and passes over pruned entr
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the records', () => {
   const servers = useCluster();
 
-  it('are read from a machine that is no node', async () => {
+  it('are readable from a machine outside the cluster', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
     await sendRefunds(await cluster.open(shop(), { node: 'a' }));
     const api = await startApi({ cluster: { store: cluster.store, nats: cluster.nats } });

@@ -11,7 +11,7 @@ import { git, repository, request, runToEnd, shell } from '../../features/run/re
 import { startApi } from './fixture.ts';
 import { WAIT } from './runs-fixture.ts';
 
-describe('the place of a landed task', { timeout: 120_000 }, () => {
+describe('the git location of a landed task', { timeout: 120_000 }, () => {
   let top, api, base, fix, notes;
 
   /** The places of `fix` and `notes`, read without a cache. */
@@ -101,7 +101,7 @@ describe('the place of a landed task', { timeout: 120_000 }, () => {
   });
 });
 
-describe('a label', () => {
+describe('an evidence label', () => {
   const task = (fields) => ({ ...newTask({ id: 'a' }, 0), ...fields });
   const assessment = { review: [], verifiedBy: ['a test'], crossTests: [], measured: { notMeasured: [] } };
   const candidate = (fence, outcome) => ({ ...newAttempt({ fence }, 0), isCandidate: true, outcome, assessment });

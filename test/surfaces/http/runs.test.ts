@@ -168,7 +168,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     ]);
   });
 
-  it('has each action in a sound ledger with its person, and replays', async () => {
+  it('records each action and its user in a ledger that verifies and replays', async () => {
     expect((await run.ledger()).filter((body) => body?.by === 'ada')).toMatchObject([
       { added: 'Workflow (allow: ci, checks: false)' },
       { task: 'ci', refused: ['rejected-in-review'], comment: '--once more' },

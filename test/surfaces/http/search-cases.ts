@@ -127,7 +127,7 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     expect(JSON.stringify(await read(`/fleets/shop/messages/invoice 7/timeline`))).toMatch(/\bby ada/);
   });
 
-  it('reports that a halt has refused a retry, and keeps the letter', async () => {
+  it('reports that a halt has refused a retry, and keeps the dead letter', async () => {
     const { api, world } = setting();
     const halt = (await api.post('/halts', { level: 'HALTED' })).body;
     const { letters } = await read('/dead-letters/plan', { key: 'late' });

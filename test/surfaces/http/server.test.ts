@@ -64,7 +64,7 @@ let api: Api;
 beforeAll(async () => void (api = await startApi({ routes })));
 afterAll(() => api.close());
 
-test('parameters are converted and validated, and each mistake is named', async () => {
+test('parameters are converted and validated, with an error for each invalid one', async () => {
   expect(await api.post('/echo/a%2Fb?count=2&tag=x&tag=y', { n: 0.5 })).toMatchObject({
     status: 202,
     body: { params: { name: 'a/b' }, query: { count: 2, tag: ['x', 'y'] }, body: { n: 0.5 } },
@@ -97,7 +97,7 @@ test('pages miss nothing and repeat nothing while items are removed', async () =
   expect((await api.get('/numbers?cursor=nonsense')).body).toMatchObject({ status: 400, code: 'invalid-cursor' });
 });
 
-test('errors keep their code, hide passwords, and show nothing of a bug', async () => {
+test('errors keep their code but hide passwords and internal details', async () => {
   state.value = new OverloadedError('postgres://me:secret@db is full');
   const { body, headers } = await api.get('/value');
   expect([body, headers.get('retry-after')]).toMatchObject([
@@ -161,7 +161,7 @@ test('programs use the token in a private file of the state directory', async ()
   expect((await api.get('/numbers', { headers })).status).toBe(200);
 });
 
-test('another machine gets the probes, and nothing else in plain HTTP', async () => {
+test('over plain HTTP, another machine can reach only the health probes', async () => {
   const wide = await startApi({ probes: (_request, response) => void response.end('alive') });
   onTestFinished(() => wide.close());
   wide.server.prependListener('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }));

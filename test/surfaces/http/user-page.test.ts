@@ -194,7 +194,7 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     });
   });
 
-  it('names the person in the ledger, and lists a memory under its user', async () => {
+  it('names the operator in the ledger, and lists a memory under its user', async () => {
     const { api, app, get } = await setUp(embedded, SDKS[0]);
     const id = await (await app.memory()).learn({ text: 'Lives in Lyon' }, { user: 'ada' });
     const search = { memory: 'fleet-desk', user: 'ada' };
@@ -208,7 +208,7 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     expect(entries).toMatch(/erased.*revised/);
   });
 
-  it('has a memory corrected by the command as by the console: with its duplicates, and under a name', async () => {
+  it('has a memory and its duplicates corrected by the CLI as by the console, with attribution', async () => {
     const { api, app, get } = await setUp(embedded, SDKS[0]);
     const memory = await app.memory();
     const ids = [];

@@ -96,7 +96,7 @@ describe('creating a token', () => {
 });
 
 describe('routes', () => {
-  test('every operation of the OpenAPI document is refused, also for CORS, unless it is on the list', async () => {
+  test('every OpenAPI operation outside the allowlist refuses a user token, also for CORS', async () => {
     const server = await startApi({ home: api.home, access: await accessWith(`origins: [${PAGE}]`) });
     onTestFinished(() => server.close());
     const { token } = await signIn('ann', { signals: ['1'] });
@@ -120,7 +120,7 @@ describe('routes', () => {
     for (const [what, ids] of Object.entries(found)) expect(ids.toSorted(), what).toEqual(ALLOWED);
   });
 
-  test('the console, the metrics and A2A refuse it, and MCP has no route', async () => {
+  test('the console, the metrics and A2A refuse a user token, and MCP has no route', async () => {
     const withProbes = await startApi({ home: api.home, probes: fleetProbes(app) });
     const place = { repository: api.cwd, cwd: api.cwd, host: '127.0.0.1', port: 0, publicUrl: null };
     const { value: a2a } = await serveA2a({ ...place, version: '1', token: 'sixteen-characters', runFlags: [] });
@@ -146,7 +146,7 @@ describe('routes', () => {
 });
 
 describe('messages', () => {
-  test('two users with the same ids and keys get their own', async () => {
+  test('two users with the same ids and keys each get their own messages', async () => {
     for (const user of ['ann', 'bob']) {
       const client = await signIn(user);
       expect(await client.call('ask', { text: 'one' }, { id: 'same' })).toBe(`${user}: one`);
@@ -158,7 +158,7 @@ describe('messages', () => {
     }
   });
 
-  test('it reads what the application has sent for its user', async () => {
+  test('a token reads the messages that the application has sent for its user', async () => {
     const { id } = await app.send(Ask, { from: 'ann', text: 'hi' });
     await app.result(id);
     expect(await (await signIn('ann')).result(id)).toBe('ann: hi');
@@ -189,7 +189,7 @@ describe('messages', () => {
     }
   });
 
-  test('it cannot send as another user, with another contract or with an option of the operator', async () => {
+  test('a token cannot send as another user, with another contract or with operator options', async () => {
     const { how } = await signIn('ann');
     const post = (more, path = '/fleets/desk/messages') =>
       api.post(path, { contract: 'ask', data: { text: 'hi' }, ...more }, how);
@@ -206,7 +206,7 @@ describe('messages', () => {
     });
   });
 
-  test("it streams, signals and cancels, and sees nothing of the operator's", async () => {
+  test('a token can stream, signal and cancel without seeing operator data', async () => {
     const ann = await signIn('ann', { signals: ['answer'] });
     const { id } = await ann.send('ask', { text: 'wait both' });
     await soon(async () => expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }));
@@ -233,7 +233,7 @@ describe('messages', () => {
     expect(JSON.stringify((await app.exportUser('ann')).entries)).toContain('user-token:ann');
   });
 
-  test('it sends no signal by default, and never that of a callback', async () => {
+  test("a token can send no signal by default, and never a callback's signal", async () => {
     const ann = await signIn('ann', { signals: undefined });
     const { id } = await ann.send('ask', { text: 'wait' });
     await soon(async () => expect((await app.describe(id)).waitsFor).toHaveLength(1));
@@ -258,7 +258,7 @@ describe('messages', () => {
     await ann.cancel(id);
   });
 
-  test("it follows a change of the fleet's contracts, and is not told the others", async () => {
+  test("a token follows changes to the fleet's contracts without revealing those it may not use", async () => {
     const own = await startApi();
     let running = await desk().open({ home: own.home });
     onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
@@ -289,7 +289,7 @@ describe('messages', () => {
     }
   });
 
-  test('it is not told which agents offer a contract', async () => {
+  test('a token does not reveal which agents offer a contract', async () => {
     const agents = ['internal-a', 'internal-b'].map((name) => agent(name, { offers: [Ping] }, () => name));
     const own = await startApi({ fleets: [fleet({ name: 'desk', agents })] });
     onTestFinished(() => own.close());
@@ -311,7 +311,7 @@ describe('messages', () => {
     expect(await eve.cancel(id)).toBe(true);
   });
 
-  test("it lists and searches only its user's memories", async () => {
+  test("a token lists and searches only its user's memories", async () => {
     const [ann, bob] = [await signIn('ann'), await signIn('bob')];
     for (const word of ['apples', 'apricots']) await ann.call('ask', { text: `learn ${word}` });
     await bob.call('ask', { text: 'learn bananas' });
@@ -324,7 +324,7 @@ describe('messages', () => {
 });
 
 describe('confirmations', () => {
-  test('the user answers those of the listed tools, and the ledger names them', async () => {
+  test("a user can confirm calls of the token's listed tools, and is named in the ledger", async () => {
     const [cy, bob] = [await signIn('cy', { confirms: ['mail'] }), await signIn('bob', { confirms: ['mail'] })];
     const others = [bob, await signIn('cy'), await signIn('cy', { confirms: ['mail'], contracts: ['audit'] })];
     for (const decision of ['approve', 'reject']) {
@@ -348,7 +348,7 @@ describe('confirmations', () => {
     ['a tool that also asks itself', { text: 'tool refund', approval: 'Sure?' }],
     ["a tool that asks in the policy's words", { text: 'tool refund', approval: 'same' }],
     ['a message whose data imitates a tool', { text: 'held', tool: 'refund', approval: 'same' }],
-  ])('never what a policy holds: %s', async (_, data) => {
+  ])('a user cannot give an approval that a policy requires: %s', async (_, data) => {
     const dee = await signIn(crypto.randomUUID(), { confirms: ['refund'] });
     const { id } = await dee.send('ask', data);
     const request = await requestOf(app, id);
@@ -359,7 +359,7 @@ describe('confirmations', () => {
     expect(await dee.result(id)).toBeTruthy();
   });
 
-  test('a token outlasts a restart, and does not satisfy a policy that came with it', async () => {
+  test('a token survives a restart, but cannot give an approval that a newly added policy requires', async () => {
     const own = await startApi();
     let running = await desk().open({ home: own.home });
     onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
@@ -390,7 +390,7 @@ describe('tokens that are not checked yet', () => {
     expect(exchange).toHaveBeenCalledTimes(8 + 2);
   });
 
-  test('share one search for a stopped fleet', async () => {
+  test('share one lookup of a stopped fleet', async () => {
     const context = { fleet: vi.fn(() => Promise.reject(new Error('stopped'))) };
     const admission = new UserAdmission(context);
     const admit = () =>
@@ -405,7 +405,7 @@ describe('tokens that are not checked yet', () => {
   });
 });
 
-describe('the end of a token', () => {
+describe('token invalidation', () => {
   test('a changed token is refused, and so is one for another fleet or under a deleted key', async () => {
     const { token } = await signIn('ann');
     const status = async (one) => (await api.get('/approvals', { headers: bearer(one) })).status;

@@ -39,7 +39,7 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     expect(await mcp.call('send_note', { data: 'hello' })).toMatchObject({ state: 'completed', result: null });
   });
 
-  it('sends once for a key, and names what is wrong', async () => {
+  it('deduplicates by idempotency key and explains invalid calls', async () => {
     const first = await mcp.refund(5, { idempotency_key: 'k' });
     expect(first).toMatchObject({ state: 'completed', result: { paid: 5 } });
     expect([await mcp.refund(5, { idempotency_key: 'k' }), shop.paid]).toEqual([first, [5]]);
@@ -58,7 +58,7 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     );
   });
 
-  it('is denied or held by the policy', async () => {
+  it('lets the policy deny a call or hold it for approval', async () => {
     expect(await mcp.refund(5000)).toMatchObject({ state: 'denied', error: expect.stringContaining('too-much') });
     const held = await mcp.refund(60);
     expect(held).toMatchObject({ state: 'held', approvals: [{ reason: 'a person decides' }] });
@@ -83,7 +83,7 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     expect(await mcp.call('get_result', { id: shop.waiting[1] })).toMatchObject({ state: 'completed' });
   });
 
-  it('halts the fleet, whose messages then wait for a person to resume it', async () => {
+  it('halts the fleet, whose messages then wait until an operator resumes it', async () => {
     const halted = await mcp.raw('halt', { reason: 'enough' });
     expect(halted.isError).toBe(false);
     const { id, state } = await mcp.refund(8, { wait_s: 0.5 });
@@ -96,7 +96,7 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein mcp --fleet', () => {
   const servers = useCluster();
 
-  it('reaches a cluster from a machine that is no node', async () => {
+  it('reaches a cluster from an outside machine', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
     await cluster.open(defineShop().definition, { node: 'a' });
     const mcp = await connect('--store', cluster.store, '--nats', cluster.nats);

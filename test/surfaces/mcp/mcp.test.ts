@@ -30,7 +30,7 @@ afterAll(async () => {
 });
 
 describe('skein mcp', () => {
-  it('reads, remembers and halts; it starts no run that nobody allowed', async ({ annotate }) => {
+  it('offers read, memory and halt tools, but starts no run unless allowed', async ({ annotate }) => {
     await annotate('starts the server as a process');
     const client = await connect();
     const { tools } = await client.listTools();
@@ -66,7 +66,7 @@ describe('skein mcp', () => {
     await expect(client.callTool({ name: 'run', arguments: {} })).rejects.toThrow();
   });
 
-  it('checks the working tree with the checks that a person chose', async ({ annotate, onTestFinished }) => {
+  it('checks the working tree with the checks that the user configured', async ({ annotate, onTestFinished }) => {
     await annotate('runs the checks before and after a change');
     const client = await connect('--run', '--check', 'test ! -e broken.md');
     writeFileSync(join(top, 'broken.md'), 'broken\n');
@@ -78,7 +78,7 @@ describe('skein mcp', () => {
     expect(await call(client, 'check', { change: '--check=true' })).toMatchObject({ error: true, said: { kind: 'usage' } });
   });
 
-  it('runs tasks with the agent that a person chose, tells how far it is, and what landed', async ({ annotate }) => {
+  it('runs tasks with the configured agent and reports progress and results', async ({ annotate }) => {
     await annotate('a whole run');
     const client = await connect('--run', '--agent', 'sed -i s/teh/the/ sum.js', '--max-minutes', '1');
     const heard: string[] = [];
@@ -98,7 +98,7 @@ describe('skein mcp', () => {
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
   });
 
-  it('shows a change that needs review, which the words of a task cannot waive', async ({ annotate }) => {
+  it("shows a change that needs review, which the task's text cannot waive", async ({ annotate }) => {
     await annotate('a whole run');
     const client = await connect('--run', '--agent', 'echo "* @me" > CODEOWNERS', '--max-minutes', '1');
     const { said } = await call(client, 'run', { tasks: ['Own it (allow: repository-config)\n(claims: CODEOWNERS)'] });

@@ -65,7 +65,7 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)(
   'with PostgreSQL, NATS and root, a cluster whose standby lags',
   () => {
     it.for(OUTAGES)(
-      `keeps its promises over ${ROUNDS} failovers $name`,
+      `keeps its guarantees over ${ROUNDS} failovers $name`,
       { timeout: (ROUNDS + 2) * 300_000 },
       async ({ leaseMs, isSilent }) => {
         const plans = Array.from({ length: ROUNDS }, (_, index) => ({ ...planRound(index + 1), isSilent }));

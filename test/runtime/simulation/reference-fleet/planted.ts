@@ -220,7 +220,7 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'acknowledged',
   },
   {
-    bug: 'a register forgets what it had answered',
+    bug: 'a register loses an acknowledged write',
     near: 37,
     plant: () => ({ survives: 'process-kill' }),
     caughtBy: 'linearizable',
@@ -244,13 +244,13 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'stale-fence',
   },
   {
-    bug: 'a dead letter that is retried passes by the gate',
+    bug: 'a retried dead letter bypasses the policy gate',
     near: 12,
     plant: () => ({ gate: wavesRetriesThrough() }),
     caughtBy: 'gate',
   },
   {
-    bug: 'the gate is not asked before an effect',
+    bug: 'an effect skips the policy gate',
     near: 4,
     plant: () => ({
       gate: (gate) => ({
@@ -261,7 +261,7 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'gate',
   },
   {
-    bug: 'a host that hears of a halt goes on',
+    bug: 'a host ignores a halt',
     near: 1,
     plant: () => ({
       tamper: (ports) =>
@@ -270,7 +270,7 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'halt',
   },
   {
-    bug: 'a host that hears nothing goes on when its lease is over',
+    bug: 'an isolated host continues after its lease expires',
     near: 1,
     plant: () => ({ tamper: (ports) => haltsBy(ports, (halt) => ({ ...halt, lease: FOR_EVER })) }),
     caughtBy: 'halt',
@@ -282,7 +282,7 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'converged',
   },
   {
-    bug: 'an effect leaves before its put is durable',
+    bug: 'an effect starts before its write is durable',
     near: 0,
     plant: () => ({ tamper: acknowledgesEarly }),
     caughtBy: 'durable-first',
@@ -334,13 +334,13 @@ export const PLANTED: readonly PlantedBug[] = [
     caughtBy: 'ledger',
   },
   {
-    bug: 'a stream is taken as it comes',
+    bug: 'a stream is processed in arrival order',
     near: 0,
     plant: () => ({ room: (room) => (room instanceof referenceFleet.Counters ? takesAnyEntry(room) : room) }),
     caughtBy: 'order',
   },
   {
-    bug: 'a lease that runs out is not taken back',
+    bug: 'an expired lease is not reclaimed',
     near: 0,
     plant: () => ({
       room: (room) =>

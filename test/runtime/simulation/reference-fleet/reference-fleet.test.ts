@@ -24,8 +24,8 @@ function run(seed: number, plant?: referenceFleet.FleetBugInjection, codec?: tru
   );
 }
 
-describe('the small fleet', () => {
-  it(`keeps every promise under ${SEEDS} seeds of faults`, { timeout: 1_800_000 }, async ({ annotate }) => {
+describe('the simulated reference fleet', () => {
+  it(`keeps every invariant under ${SEEDS} seeds of faults`, { timeout: 1_800_000 }, async ({ annotate }) => {
     await annotate(`${SEEDS} fleets of 300 agents for 40 s each`);
     const broken: SimulationResult[] = [];
     for (let seed = 0; seed < SEEDS; seed++) {
@@ -35,13 +35,13 @@ describe('the small fleet', () => {
     expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
   });
 
-  it('is the same run, event by event, under the same seed, and another one under another', () => {
+  it('produces identical events for the same seed and different ones for another', () => {
     const first = Array.from({ length: 4 }, (_, seed) => run(seed).hash);
     expect(Array.from({ length: 4 }, (_, seed) => run(seed).hash)).toEqual(first);
     expect(new Set(first).size).toBe(4);
   });
 
-  it('has another hash when a host writes or says what its seed did not decide, and names the host in its trace', () => {
+  it('reveals a nondeterministic host through its hash and names the host in its trace', () => {
     let calls = 0;
     const drifting = (room: Actor): Actor =>
       changed(room, {
@@ -59,7 +59,7 @@ describe('the small fleet', () => {
     expect(one![first]).toMatch(/^\d+ handled \d+ on host \d #[0-9a-f]{8}$/);
   });
 
-  it('has in the log of a host that its clock was set, and not that it was steered', () => {
+  it("records a clock step in the host's ledger, but not a slew", () => {
     const drawn = referenceFleet.drawFleet({ seed: '1', codec: true, without: ['crash'] });
     const incidents: referenceFleet.Incident[] = [
       { at: 3000, kind: 'clock', host: 0, by: 200 },
@@ -77,7 +77,7 @@ describe('the small fleet', () => {
 });
 
 describe('the real codec', () => {
-  it('carries the same run, event by event, as frozen envelopes do', () => {
+  it('produces the same events as passing envelopes without serialization', () => {
     const drawn = referenceFleet.drawFleet({ seed: '1' });
     const faults = { ...drawn.faults, damage: 0.03 };
     const frozen = referenceFleet.runFleet({ ...drawn, faults, codec: false });
@@ -86,7 +86,7 @@ describe('the real codec', () => {
   });
 });
 
-describe('a checker counts only when it catches its planted bug', () => {
+describe('the invariant checkers catch planted bugs', () => {
   it.each(PLANTED.map((planted) => [planted.bug, planted] as const))('%s', { timeout: 120_000 }, (_bug, planted) => {
     const { caughtBy, codec } = planted;
     for (let n = -1; n < PLANTED_SEEDS_MAX; n++) {
@@ -96,7 +96,7 @@ describe('a checker counts only when it catches its planted bug', () => {
     expect.fail(`${PLANTED_SEEDS_MAX} seeds and the checker "${caughtBy}" saw nothing`);
   });
 
-  it('every checker has one', () => {
+  it('every checker has a planted bug', () => {
     const caught = new Set(PLANTED.map(({ caughtBy }) => caughtBy));
     expect(Object.keys(referenceFleet.CHECKERS).filter((checker) => !caught.has(checker as referenceFleet.Checker))).toEqual([]);
   });
