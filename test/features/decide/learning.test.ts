@@ -22,7 +22,7 @@ describe('linUcb', () => {
     return rows.map((row) => row.slice(matrix.length));
   }
 
-  it('scores as the closed form with a directly inverted matrix does', () => {
+  it('matches the closed-form scores from a directly inverted matrix', () => {
     const random = seededRandom('closed form');
     const vector = () => range(5).map(() => 4 * random.unit() - 2);
     const bandit = linUcb({ arms: ['a', 'b'], features: 5, alpha: 0.7, ridge: 2 });
@@ -196,7 +196,7 @@ describe('kellySizer', () => {
   });
 });
 
-it('utility is alpha R - beta sigma - gamma C, and ranks the offers that reach the reservation', () => {
+it('ranks the offers that meet the reservation value by their weighted reward, risk and cost', () => {
   const weights = { alpha: 2, beta: 0.5, gamma: 3 };
   const offer = (by, reward, risk, cost) => ({ by, reward, risk, cost });
   expect(utility(offer('a', 10, 4, 1), weights)).toBe(15);

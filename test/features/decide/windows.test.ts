@@ -52,7 +52,7 @@ it('agrees with a scan of the whole history, also for late events', () => {
   fc.assert(property, { seed: 1 });
 });
 
-it('fires a sequence in order and in time, uses each match once, and keeps a cooldown', () => {
+it('fires a sequence rule once for each ordered, timely match outside its cooldown', () => {
   const firedAt = (rule, text) =>
     play({ rule }, [...text.split('').entries()]).flatMap(({ fired }, at) => (fired.length > 0 ? [at] : []));
   const rule = { sequence: ['a', 'a', 'b'].map((step) => (event) => event === step), withinMs: 5 };

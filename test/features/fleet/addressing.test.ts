@@ -24,7 +24,7 @@ describe('an embedded fleet and its client', () => {
     expect(await app.call(Job, {})).toMatch(/^https:\/\/shop.example\/skein\/api\/v1\/fleets\/shop\/callbacks\/[0-9a-f]{96}$/);
   });
 
-  it('refuses options and values that it cannot honour', async () => {
+  it('rejects invalid options and values', async () => {
     const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => ctx.write(new Date()))]));
     const many = Object.fromEntries(range(8).map((i) => [`a${i}`, 'x'.repeat(200)]));
     for (const [options, problem] of [
@@ -46,7 +46,7 @@ describe('an embedded fleet and its client', () => {
 describe('under crashes and failed commits', () => {
   const options = { seeds: scaled(20, 1000), faults: { crashes: 6, storageErrors: 3 } };
 
-  it('a live reader ends with the exact text, although each attempt writes another', async () => {
+  it('a stream reader ends with the final text although each attempt writes different text', async () => {
     let discards = 0;
     const chat = agent('chat', { offers: [Job], maxAttempts: 50 }, async (_, ctx) => {
       let text = '';
@@ -77,7 +77,7 @@ describe('under crashes and failed commits', () => {
     expect(discards).toBeGreaterThan(0);
   });
 
-  it('limits for a key, delays and detached children hold', async () => {
+  it('per-key limits, delays and detached children still work', async () => {
     const parent = agent('parent', { offers: [Job] }, async ({ n }, ctx) => {
       const { id } = await ctx.start(Ask, { user: `u${n % 2}`, n }, { delayMs: DAY });
       await ctx.sleep(5);
@@ -101,7 +101,7 @@ describe('under crashes and failed commits', () => {
 });
 
 describe('over days', () => {
-  it('a chosen id is taken until its result expires, and its view and stream go with that', async () => {
+  it('a custom message id, its status and its stream expire with the result', async () => {
     const keys = [];
     const job = agent('job', { offers: [Job] }, async (_, ctx) => {
       await ctx.step('charge', ({ idempotencyKey }) => keys.push(idempotencyKey));

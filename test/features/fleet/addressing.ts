@@ -65,7 +65,7 @@ export function addressingTests(open) {
     expect(await other.signal('nothing', 'ship')).toBe(false);
   });
 
-  it('streams chunks live, discards those of a failed step, and resumes behind a cursor', async () => {
+  it('streams chunks live and resumably, discarding those of a failed step', async () => {
     const gate = Promise.withResolvers();
     const attempts = new Map();
     const [app, other] = await open(
@@ -211,7 +211,7 @@ export function addressingTests(open) {
     expect(await other.callback(tokens.get('late'))).toBe(false);
   });
 
-  it('puts tool calls to the policy and to a person, and leaves no dead letter', async () => {
+  it('checks tool calls against the policy and approvals without creating dead letters', async () => {
     const policy = `
       forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "delete" };
       @approval("mail needs a person")

@@ -35,7 +35,7 @@ export function backlogTests(newPlace) {
     return { place, client: await place.connect({ name: 'shop', queueWhenDown: true }) };
   };
 
-  it('takes queued messages in order, before later ones, and counts a delay from the send', async () => {
+  it('handles messages that were queued during downtime first, with delays counted from the send', async () => {
     const { place, client } = await stopped();
     const receipts = [];
     for (const n of range(12)) receipts.push(await client.send(Job, { key: 'k', n }));
@@ -57,7 +57,7 @@ export function backlogTests(newPlace) {
     expect([until >= before + 3_600_000, until <= after + 3_600_000]).toEqual([true, true]);
   });
 
-  it('handles a message once after a lost acknowledgement, a repeat, and a stop in mid-drain', async () => {
+  it('handles a queued message once despite a lost acknowledgement, a duplicate or a shutdown', async () => {
     const { place, client } = await stopped();
     const handled = [];
     const first = await place.open(shop(handled));
@@ -99,7 +99,7 @@ export function backlogTests(newPlace) {
     expect(handled.map(String).toSorted()).toEqual(['field', 'id', 'key', 'lost', 'plain']);
   });
 
-  it('finds a message that was queued just after the fleet had looked', async () => {
+  it('picks up a message that was queued just after the fleet read its backlog', async () => {
     const { place, client } = await stopped();
     const handled = [];
     const app = await place.open(shop(handled));
@@ -128,7 +128,7 @@ export function backlogTests(newPlace) {
     await expect.poll(() => handled).toContain('unasked');
   });
 
-  it('opens although more is queued than its agents can hold', async () => {
+  it("opens with a backlog that exceeds its agents' queue capacity", async () => {
     const { place, client } = await stopped();
     for (const n of ['wait', ...range(30)]) await client.send(Job, { key: 'k', n }, { id: `m-${n}` });
     const app = await place.open(shop([], { waitingMax: 4 }));

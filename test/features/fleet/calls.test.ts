@@ -31,7 +31,7 @@ test('a call goes to another fleet of the state directory, and its failure comes
   await expect(app.call(Order, [0])).rejects.toThrow('nothing to quote');
 });
 
-test('a plain shard serves a fleet, learns which agent asks, and calls what the fleet offers', async () => {
+test('a standalone shard and a fleet can call each other', async () => {
   const home = newHome();
   const callers = [];
   const shard = await openShard({

@@ -61,7 +61,7 @@ test('a client sends, calls, signals and cancels, and gets errors of the same cl
   await expect(client.result(other.id)).rejects.toThrow(CancelledError);
 });
 
-test('a client outlasts a restart of the fleet, and says so when the fleet stays away or is ambiguous', async () => {
+test('a client survives a fleet restart, but reports a fleet that stays down or is ambiguous', async () => {
   await expect(connectFleet({ home: newHome(), timeoutMs: 0 })).rejects.toMatchObject({ code: 'not-running' });
   const { app, client } = await connected();
   const impatient = await connectFleet({ home: app.home, timeoutMs: 0 });
@@ -115,7 +115,7 @@ test('a subscription that fell behind the log is told which outputs it missed', 
   expect(await consumed(app, { name: 'slow', from: 'earliest' })).toEqual(['c']);
 });
 
-test('a signal contract is reached by the name in its type, early or late, and its data is checked', async () => {
+test("a signal sent by its contract's short name is validated and delivered, before or during the wait", async () => {
   const Confirm = defineContract('confirm', Type.Boolean());
   const asker = agent('asker', { offers: [Echo] }, async (data, ctx) => {
     if (data.text === 'early') await ctx.waitForSignal('go');

@@ -95,7 +95,7 @@ it('warns only of a failure that is never awaited', { timeout: 60_000 }, async (
   await expect.poll(() => events.find(({ kind }) => kind === 'unawaited')?.detail).toContain('without awaiting "ctx.call":');
 });
 
-it("keeps the branch of a callback's wait, by which stored messages find it", { timeout: 60_000 }, async () => {
+it("keeps the branch id of a callback's wait compatible with stored messages", { timeout: 60_000 }, async () => {
   const { app } = await open(async (_, ctx) => {
     await Promise.all([ctx.callback(), ctx.callback()]);
     return executions.get(ctx.message).created.flatMap(({ kind, branch }) => (kind === 'signal' ? [branch] : []));

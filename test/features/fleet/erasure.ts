@@ -240,7 +240,7 @@ export function erasureTests(newPlace) {
     expect([seen, await place.holders('Quixobar')]).toEqual([[...Array(12).fill('bob'), 'eve'], []]);
   });
 
-  it('a payload that two users have sent is erased with the second of them', async () => {
+  it('a payload that two users sent is deleted only when both are erased', async () => {
     const place = await newPlace();
     const app = await place.open(shop());
     const payload = 'Quixobar '.padEnd(20_000, 'x');
@@ -284,7 +284,7 @@ export function erasureTests(newPlace) {
     expect(await app.call(Tell, { who: 'auth0|ann', text: '', how: 'recall' })).toEqual(['note again']);
   });
 
-  it('messages from before their contract named a user are erased and reported', async () => {
+  it('erasure covers messages that were stored before their contract had a user field', async () => {
     const place = await newPlace();
     const open = async (options) => {
       const Say = defineContract('say', text, options);
@@ -319,7 +319,7 @@ export function erasureTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a proof holds by itself, shows no other message, and fails after any change', async () => {
+  it("a message's proof is self-contained, tamper-evident and reveals no other message", async () => {
     const place = await newPlace();
     const app = await place.open(shop());
     await Promise.all([visit(app, 'ann', 'Quixobar'), visit(app, 'bob', 'Zanzubar')]);
@@ -396,7 +396,7 @@ export function erasureTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a user at their budget waits, and others go on', async () => {
+  it('a user with an exhausted budget waits without blocking other users', async () => {
     let steps = 0;
     const perKey = { key: 'who', budget: { tokens: 30 } };
     const loop = agent('loop', { offers: [Hold], perKey }, async (data, ctx) => {
@@ -468,7 +468,7 @@ export function erasureTests(newPlace) {
     if (place.cluster === undefined) await expectVerified(place);
   });
 
-  it('an erasure spares the same id in a fleet that got no call under it', async () => {
+  it('an erasure spares the same user id in a fleet that was never called for that user', async () => {
     const place = await newPlace();
     const Pay = defineContract('pay', text, { user: 'who' });
     const payer = (name) => fleet({ name, agents: [agent('payer', { offers: [Pay] }, (data) => data.text)] });
@@ -501,7 +501,7 @@ export function erasureTests(newPlace) {
     expect(await place.holders('Quixobar')).toEqual([]);
   });
 
-  it('a called fleet that is stopped is erased in its files, or named until it runs', async () => {
+  it('an erasure edits the files of a stopped callee fleet, or reports it as unreached', async () => {
     const place = await newPlace();
     const define = () => fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });
     const bank = await place.open(define());
@@ -570,7 +570,7 @@ export function erasureTests(newPlace) {
       await expectVerified(place);
     });
 
-    it('is named while its reader is open, or may quote it', async () => {
+    it('is reported as unreached by erasure while its recipient is unfinished or may quote it', async () => {
       const place = await newPlace();
       const app = await place.open(cases());
       const start = async (how, who, said) => {
@@ -602,7 +602,7 @@ export function erasureTests(newPlace) {
       await expectVerified(place);
     });
 
-    it('is theirs if their message sent it', async () => {
+    it('belongs to the user whose message sent it', async () => {
       const place = await newPlace();
       const agents = [
         agent('start', { offers: [Case], outputs: [Hold, Owned] }, (_, ctx) => {

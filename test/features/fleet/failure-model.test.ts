@@ -153,7 +153,7 @@ async function play(seed, hasExplicitRace = false) {
 
 afterEach(() => void vi.restoreAllMocks());
 
-it('repeats no stored step, loses no signal, keeps its budget and finishes healthy keys', async ({ annotate }) => {
+it('a fleet keeps its guarantees for steps, signals, budgets and progress under random failures', async ({ annotate }) => {
   await annotate('each seed simulates weeks of a fleet');
   for (let seed = 1; seed <= scaled(8, 1000); seed++)
     for (const hasExplicitRace of [false, true]) expect(await play(seed, hasExplicitRace), `seed ${seed}`).toEqual([]);
@@ -164,7 +164,7 @@ it.for([
   ['a signal was lost', () => vi.spyOn(Waits.prototype, 'take').mockReturnValue(null)],
   ['a budget was overspent', () => vi.spyOn(Budgets.prototype, 'admit').mockReturnValue(true)],
   ['a healthy key did not finish', () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry)],
-])('finds the planted bug by which %s', async ([violation, plant], { annotate }) => {
+])('the checker detects an injected bug where %s', async ([violation, plant], { annotate }) => {
   await annotate('each seed simulates weeks of a fleet');
   plant();
   const found = [];

@@ -38,7 +38,7 @@ describe.each([
   ['in its process', (app) => app.mesh],
   ['through connectFleet', async ({ home }) => (await connectFleet({ home })).mesh],
 ])("a fleet's gather %s", (_, meshOf) => {
-  it('gets whole answers from agents and joined members, and fails only those that throw, are invalid or are forbidden', async () => {
+  it('collects full answers, failing only members that throw, answer invalidly or are forbidden', async () => {
     const heard = [];
     const agents = [
       voter('long', ({ topic }) => topic.repeat(2)),

@@ -74,7 +74,7 @@ function storeOf(home) {
   return { store, keys };
 }
 
-describe('dead letters whose progress has left memory', { timeout: 600_000 }, () => {
+describe('dead letters whose step results were evicted from memory', { timeout: 600_000 }, () => {
   it('are retried, dropped and erased, while the fleet runs and while it is stopped', async () => {
     const [home, { state, definition }] = [newHome(), shop({ keepResultsMs: 1000 })];
     let app = await opened(definition, { home });
@@ -119,7 +119,7 @@ describe('dead letters whose progress has left memory', { timeout: 600_000 }, ()
     expect(keys('dead-mark', '', 'host')).toEqual([]);
   });
 
-  it('continue a call to another partition after both have changed hands', async () => {
+  it('resume a cross-partition call after both partitions have changed owner', async () => {
     const { state, definition } = shop();
     const app = await openPartitions(definition, { count: 2 });
     const id = await fail(app, { key: app.keyIn(0), part: app.keyIn(1) });
@@ -146,8 +146,8 @@ describe('a page of dead letters', () => {
   });
 });
 
-describe('a drop', { timeout: 600_000 }, () => {
-  it('deletes the progress although a move out of memory follows at once', async () => {
+describe('dropping a dead letter', { timeout: 600_000 }, () => {
+  it('deletes its step results even if an eviction follows immediately', async () => {
     const [home, { definition }] = [newHome(), shop()];
     const app = await opened(definition, { home });
     const id = await fail(app, { key: 'dropped' });

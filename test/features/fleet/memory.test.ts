@@ -14,7 +14,7 @@ const Note = defineContract('notes.intent.note.v1', text);
 const Find = defineContract('notes.intent.find.v1', text);
 const finder = agent('finder', { offers: [Find] }, async (query, ctx) => (await ctx.recall(query.text)).map((one) => one.text));
 
-test('a fleet that neither remembers nor offers opens one host', async () => {
+test('a fleet without memory or offered contracts opens only one host', async () => {
   const app = await opened(fleet({ name: 'notes', agents: [agent('idle', { inputs: [Note] }, () => {})] }));
   await app.result((await app.send(Note, { text: 'a' })).id);
   expect(readdirSync(join(app.home, 'hosts'))).toHaveLength(1);
@@ -22,7 +22,7 @@ test('a fleet that neither remembers nor offers opens one host', async () => {
   expect((await app.status()).agents.map(({ name }) => name)).toEqual(['idle']);
 });
 
-test('only an attempt that completes learns, as its agent, and other agents recall all but its private memories', async () => {
+test('only completed attempts store memories, which other agents can recall unless private', async () => {
   const writer = agent('writer', { offers: [Note] }, (note, ctx) => {
     ctx.learn(`${note.text} ${ctx.attempt}`);
     ctx.learn({ text: `${note.text} private`, scope: 'agent' });
@@ -41,7 +41,7 @@ test('only an attempt that completes learns, as its agent, and other agents reca
   ).toEqual(['agent:notes/writer kettle 2', 'agent:notes/writer kettle private']);
 });
 
-test('a handler that runs again recalls the same memories without the erased ones, and the flow stores no text of theirs', async () => {
+test('a replayed handler recalls the same memories except erased ones, without storing their text', async () => {
   const seen = [];
   const waiter = agent('waiter', { offers: [Find] }, async (query, ctx) => {
     const found = (await ctx.recall(query.text)).map((one) => one.text).toSorted();
@@ -71,7 +71,7 @@ test('a handler that runs again recalls the same memories without the erased one
   for (const file of files) expect(readFileSync(join(file.parentPath, file.name)).includes('xylophone')).toBe(false);
 });
 
-test('a memory that is handed over twice is stored once, also after its key has expired', async () => {
+test('a memory that is submitted twice is stored once, even after its idempotency key expires', async () => {
   const store = new FleetMemory(newHome(), 'notes');
   const caller = {
     agent: 'agent:notes/a',
@@ -102,7 +102,7 @@ test('a replay recalls what was recorded and reports a changed handler', async (
   expect(await fleet({ name: 'notes', agents: [counter] }).replay({ home })).toMatchObject({ differing: 1 });
 });
 
-test('the shard of a fleet is not taken for its memory, which has the same name', async () => {
+test("a fleet's shard is not mistaken for its memory of the same name", async () => {
   const home = newHome();
   await (await opened(fleet({ name: 'neighbour', agents: [finder] }), { home })).close(); // a fleet that is alone opens no shard
   const app = await opened(fleet({ name: 'notes', agents: [finder] }), { home });
@@ -110,7 +110,7 @@ test('the shard of a fleet is not taken for its memory, which has the same name'
   expect(listMemories(app.home)).toMatchObject([{ host: 'fleet-notes', realm: 'memory' }]);
 });
 
-test('erased text is in no file of the fleet that learned it, and a replay neither differs nor brings it back', async () => {
+test("erased text stays out of the fleet's files, even after a replay", async () => {
   const writer = agent('writer', { offers: [Note] }, (_, ctx) => {
     ctx.learn(`kettle Zorblaxian ${ctx.attempt}`);
     if (ctx.attempt === 1) throw new Error('again');

@@ -62,22 +62,25 @@ describe('a step', () => {
     expect(seen).toEqual(['acme']);
   });
 
-  it.each(['step', 'agent'])('counts the attempts of the %s across restarts, and anew in a retry', async (level) => {
-    const retries = { maxAttempts: 3, backoff: { initialMs: HOUR, maxMs: HOUR } };
-    const attempts = [];
-    const handler = async (_, ctx) => {
-      await ctx.step('first', ({ attempt }) => attempt > 1 || fail());
-      await ctx.step('mail', ({ attempt }) => attempts.push(attempt) > 3 || fail(), level === 'step' ? retries : {});
-    };
-    await simulate(define(handler, retries), async (app) => {
-      const { id } = await app.send(Job, null);
-      while (attempts.length < 2) await app.advance(HOUR / 4);
-      app.crash();
-      await app.retry((await letterOf(app, id)).key);
-      await app.settled();
-    });
-    expect(attempts).toEqual([1, 2, 3, 1]);
-  });
+  it.each(['step', 'agent'])(
+    'counts the attempts of the %s across restarts, resetting them on a dead-letter retry',
+    async (level) => {
+      const retries = { maxAttempts: 3, backoff: { initialMs: HOUR, maxMs: HOUR } };
+      const attempts = [];
+      const handler = async (_, ctx) => {
+        await ctx.step('first', ({ attempt }) => attempt > 1 || fail());
+        await ctx.step('mail', ({ attempt }) => attempts.push(attempt) > 3 || fail(), level === 'step' ? retries : {});
+      };
+      await simulate(define(handler, retries), async (app) => {
+        const { id } = await app.send(Job, null);
+        while (attempts.length < 2) await app.advance(HOUR / 4);
+        app.crash();
+        await app.retry((await letterOf(app, id)).key);
+        await app.settled();
+      });
+      expect(attempts).toEqual([1, 2, 3, 1]);
+    },
+  );
 
   class Declined extends Error {}
   it.each([
@@ -132,7 +135,7 @@ describe('a failure that is thrown again after further steps', () => {
     expect(log).toEqual(['lock', 'copy', 'unlock', 'copy', 'unlock']);
   });
 
-  it('leaves the plain retry of an unrelated error alone', async () => {
+  it('does not prevent a plain retry of an unrelated error', async () => {
     let isReady = false;
     const handler = async (_, ctx) => {
       await ctx.step('primary', fail).catch(() => ctx.step('fallback', () => 1));
@@ -188,7 +191,7 @@ describe('a failure that is thrown again after further steps', () => {
   });
 });
 
-describe('what a handler leaves behind', () => {
+describe("detection of a handler's unawaited operations and unread signals", () => {
   /** The warnings of a simulated message, which is sent `signal` at once. */
   async function warningsOf(handler, signal?) {
     const warnings = [];
@@ -243,7 +246,7 @@ describe('what a handler leaves behind', () => {
     expect(await warningsOf(handler, 'approved')).toEqual(expected);
   });
 
-  it("is in the log and in the message's history", async ({ annotate }) => {
+  it("writes its warning to the log and the message's history", async ({ annotate }) => {
     await annotate('an unread signal is kept for a second');
     const [events, place] = [[], embeddedPlace()];
     const handler = async (_, ctx) => {

@@ -64,7 +64,7 @@ describe('a handler that addresses other messages', () => {
     expect(results).toEqual(results.map(() => SUPERVISED));
   });
 
-  it('does so in an embedded fleet, and is suspended while it waits across a restart', async () => {
+  it('addresses them in an embedded fleet too, staying suspended across a restart', async () => {
     const parent = async (_, ctx) => {
       const { id } = await ctx.start(Child, { key: 'c' });
       await ctx.sendSignal(id, 'n', 'x'.repeat(400_000));
@@ -121,7 +121,7 @@ describe('a handler that addresses other messages', () => {
     });
   });
 
-  it('lets the results that an open parent has received expire, and still gives them to it', async () => {
+  it('replays results that it has received even after they expire', async () => {
     const ids = [];
     const parent = async (_, ctx) => {
       for (const n of [0, 1, 2]) {
@@ -171,7 +171,7 @@ describe('a handler that addresses other messages', () => {
     await simulate(definition, async (app) => retryBoth(app, (await app.send(Parent, { key: 'p' })).id));
   });
 
-  it('gets an error in place of a deadlock', async () => {
+  it('gets an error instead of deadlocking', async () => {
     const parent = async ({ to }, ctx) => to ?? errorOf(ctx.result((await ctx.start(Parent, { key: 'p', to: 'x' })).id));
     expect(await simulate(define(parent, collect))).toEqual([expect.stringContaining('DeadlockError')]);
     const waiter = async ({ to }, ctx) => to ?? ctx.result((await ctx.start(Child, { key: 'c' })).id);

@@ -11,7 +11,7 @@ const fields = Type.Object({ key: Type.String() });
 const [Job, Part] = ['job', 'part'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
 const job = { key: 'a' };
 const work = (handler, options = {}) => agent('work', { offers: [Job], ...options }, handler);
-const of = (...agents) => fleet({ name: 'test', agents });
+const fleetWith = (...agents) => fleet({ name: 'test', agents });
 const HOUR = 3_600_000;
 
 describe('in real time', { timeout: 60_000 }, () => {
@@ -19,7 +19,7 @@ describe('in real time', { timeout: 60_000 }, () => {
     const tries = [];
     const ask = ({ idempotencyKey, signal }) => (tries.push({ idempotencyKey, signal }) > 1 ? 'answer' : new Promise(() => {}));
     const options = { timeoutMs: 50, maxAttempts: 2, backoff: { initialMs: 1, maxMs: 1 } };
-    const app = await opened(of(work((_, ctx) => ctx.step('ask', ask, options), { maxAttempts: 1 })));
+    const app = await opened(fleetWith(work((_, ctx) => ctx.step('ask', ask, options), { maxAttempts: 1 })));
     expect(await app.call(Job, job)).toBe('answer');
     expect([tries[0].signal.aborted, tries[1].idempotencyKey]).toEqual([true, tries[0].idempotencyKey]);
   });
@@ -29,7 +29,7 @@ describe('in real time', { timeout: 60_000 }, () => {
       for (let i = 0; i < 60; i++) await ctx.step('turn', () => sleep(60));
       return 'done';
     };
-    const app = await opened(of(work(handler, { timeoutMs: 3000, maxAttempts: 1 })));
+    const app = await opened(fleetWith(work(handler, { timeoutMs: 3000, maxAttempts: 1 })));
     expect(await app.call(Job, job)).toBe('done');
   });
 
@@ -41,7 +41,7 @@ describe('in real time', { timeout: 60_000 }, () => {
       await ctx.step('book', async () => (started.resolve(), await released.promise, log.push('booked')));
       await ctx.step('charge', () => log.push('charged'));
     };
-    const app = await opened(of(work(handler)));
+    const app = await opened(fleetWith(work(handler)));
     const { id } = await app.send(Job, job);
     await started.promise;
     await app.cancel(id);
@@ -55,7 +55,7 @@ describe('in real time', { timeout: 60_000 }, () => {
     const [home, prefix] = [newHome(), randomBytes(10_000).toString('hex')];
     const counts = [];
     for (const suffix of ['a', 'b', 'a']) {
-      const app = await opened(of(counter), { home });
+      const app = await opened(fleetWith(counter), { home });
       counts.push(await app.call(Job, { key: prefix + suffix }));
       await app.close();
     }
@@ -74,7 +74,7 @@ describe('in real time', { timeout: 60_000 }, () => {
     let shift = 0;
     const clock = vi.spyOn(Date, 'now').mockImplementation(() => real() + shift);
     onTestFinished(() => clock.mockRestore());
-    const app = await opened(of(work(handler)));
+    const app = await opened(fleetWith(work(handler)));
     const { id } = await app.send(Job, job);
     await until(async () => (await app.status()).agents[0].suspended === 1);
     shift = 8 * HOUR;
@@ -97,7 +97,7 @@ describe('across partitions', { timeout: 120_000 }, () => {
       await ctx.call(Part, { key: far });
       return 'done';
     });
-    const app = await openPartitions(of(caller, part), { seed, faults: 0.1 });
+    const app = await openPartitions(fleetWith(caller, part), { seed, faults: 0.1 });
     far = app.keyIn(1);
     const { id } = await app.send(Job, { key: app.keyIn(0) });
     await expect(app.result(id)).rejects.toMatchObject({ code: 'message-failed' });
@@ -123,7 +123,7 @@ describe('across partitions', { timeout: 120_000 }, () => {
       ctx.onAbort('undo hotel', () => log.push('undo hotel'));
       await ctx.call(Part, { key: far });
     });
-    const app = await openPartitions(of(trip, part), { seed, faults: 0.1 });
+    const app = await openPartitions(fleetWith(trip, part), { seed, faults: 0.1 });
     far = app.keyIn(1);
     const { id } = await app.send(Job, { key: app.keyIn(0) });
     await until(() => log.length > 0);

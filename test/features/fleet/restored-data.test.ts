@@ -27,7 +27,7 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     };
   });
 
-  it('takes the list while it runs, and keeps a chat that was started under the same id meanwhile', async () => {
+  it('applies the erasure list while running, but keeps a newer chat with the same id', async () => {
     const { definition, support, say, prompt } = await chatFleet();
     const place = embeddedPlace();
     const first = await place.open(definition);

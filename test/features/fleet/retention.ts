@@ -129,7 +129,7 @@ export function retentionTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a repeated erasure still names the state that may quote a signal of the user', async () => {
+  it("a repeated erasure still reports state that may quote the user's signal", async () => {
     const Case = defineContract('case', Type.Object({ topic: Type.String() }), { orderingKey: 'topic' });
     const notes = agent('notes', { offers: [Case, Visit], state: '' }, async (_, ctx) => {
       ctx.setState((await ctx.waitForSignal(Visit)).how);
@@ -149,7 +149,7 @@ export function retentionTests(newPlace) {
     expect((await app.forgetUser('ann')).unreached).toContainEqual(note);
   });
 
-  it('state stays unless asked, and so do the index entries that an erasure needs', async () => {
+  it('state and the index entries that erasure needs are kept by default', async () => {
     const place = await newPlace();
     const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000, keepOutputs: 100 }));
     await Promise.all([visit(app, 'ann'), visit(app, 'bob', 'read')]);

@@ -18,7 +18,7 @@ function clock(more) {
   return { ticks, definition: fleet({ name: 'clock', agents: [note], schedules: [schedule(more)] }) };
 }
 
-test('catchUp decides which missed ticks are due, and a tick that is only just late always is', () => {
+test('catchUp decides which missed ticks fire, but a slightly late tick always does', () => {
   const outage = ['2030-01-01T00:00:00Z', '2030-01-01T03:30:00Z'];
   expect(due({}, ...outage)).toEqual(['01-01T03:00']);
   expect(due({ catchUp: 'all' }, ...outage)).toEqual(['01-01T01:00', '01-01T02:00', '01-01T03:00']);
@@ -27,14 +27,14 @@ test('catchUp decides which missed ticks are due, and a tick that is only just l
   expect(due({}, '2030-01-01T03:00:00Z', outage[1])).toEqual([]);
 });
 
-test('a daily tick is due once on the days on which its time is skipped or repeated', () => {
+test('a daily tick fires once on daylight saving transitions', () => {
   const berlin = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', catchUp: 'all' };
   expect(due(berlin, '2030-03-29T12:00Z', '2030-04-01T12:00Z')).toEqual(['03-30T01:30', '03-31T01:00', '04-01T00:30']);
   expect(due(berlin, '2030-10-25T12:00Z', '2030-10-28T12:00Z')).toEqual(['10-26T00:30', '10-27T00:30', '10-28T01:30']);
   expect(due({ ...berlin, catchUp: 'latest' }, '2030-10-27T00:30Z', '2030-10-27T01:45Z')).toEqual([]);
 });
 
-test('each time of a list is due once on the days on which one of them is skipped or repeated', () => {
+test('each time in a list fires once on daylight saving transitions', () => {
   const twice = { cron: '0 2,14 * * *', timeZone: 'Europe/Berlin', catchUp: 'all' };
   expect(due(twice, '2030-03-30T23:00Z', '2030-03-31T21:00Z')).toEqual(['03-31T01:00', '03-31T12:00']);
   expect(due(twice, '2030-10-26T22:00Z', '2030-10-27T22:00Z')).toEqual(['10-27T00:00', '10-27T13:00']);
@@ -66,7 +66,7 @@ test('a schedule continues after a clock that was days ahead is corrected', asyn
   expect(await ticksAt([100, 101, 0, 2])).toEqual([100, 0, 1]);
 });
 
-test('a schedule that has to wait for a clock that was ahead says so once, and one that misses no tick is silent', async () => {
+test('a schedule warns once if a clock that ran ahead makes it miss ticks', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   expect(await ticksAt([1, 2.25, 2, 0])).toEqual([1]);

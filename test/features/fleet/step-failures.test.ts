@@ -79,7 +79,7 @@ describe('attempts', () => {
     expect(error.stack).toMatch(/step-failures\.test\.ts\S*:\d+/);
   });
 
-  it('names a NonRetryableError so, and keeps GiveUp as it was', () => {
+  it('preserves the error names NonRetryableError and GiveUp', () => {
     expect(new NonRetryableError().name).toBe('NonRetryableError');
     expect(new GiveUp()).toMatchObject({ name: 'GiveUp', code: 'non-retryable' });
     class Declined extends GiveUp {}
@@ -154,7 +154,7 @@ describe('a retried dead letter', () => {
   it.each([
     [true, ['a', 'b']],
     [false, ['a', 'new', 'a', 'b']],
-  ])('whose steps did not match continues only if they do again (%s)', async (isRolledBack, expected) => {
+  ])('with a step mismatch continues only once the steps match again (%s)', async (isRolledBack, expected) => {
     const ran = [];
     let isChanged = false;
     const handler = async (_, ctx) => {
@@ -234,7 +234,7 @@ describe('a retried dead letter', () => {
   });
 });
 
-describe('the breaker', () => {
+describe('the circuit breaker', () => {
   const chat = (options, calls = []) =>
     work(({ key }, ctx) => ctx.step('model', () => (calls.push(key) && key.startsWith('bad') ? fails('400') : 'ok')), options);
   const sendBad = (app, count) => Promise.all(Array.from({ length: count }, (_, n) => app.send(Job, { key: `bad-${n}` })));
@@ -357,7 +357,7 @@ describe('values', () => {
     for (const one of seen) expectSample(one);
   });
 
-  it('leave JSON alone, also if it looks like their encoding', async () => {
+  it('keep plain JSON unchanged, even if it resembles the tagged encoding', async () => {
     const json = { '$skein:superjson': { values: ['Date'] }, value: '2027-01-01T00:00:00.000Z' };
     expect(await call(work((_, ctx) => ctx.step('load', () => json)))).toEqual(json);
   });
@@ -368,7 +368,7 @@ describe('values', () => {
     ['/0 is an instance of Response', () => [new Response('')]],
     ['is a circular reference', circular],
     ['exceeds the limit', () => Buffer.alloc(17 * 2 ** 20)],
-  ])('stop the message, uncaught, if %s', async (problem, value) => {
+  ])('fail the message with an uncatchable error if %s', async (problem, value) => {
     const ran = [];
     const handler = (_, ctx) =>
       ctx.step('card', () => ran.push('card') && value()).catch(() => ctx.step('transfer', () => ran.push('transfer')));
@@ -484,7 +484,7 @@ describe('cancellation', () => {
     });
   });
 
-  it('makes a failed compensation a dead letter that continues with it', async () => {
+  it('dead-letters a failed compensation, whose retry resumes it', async () => {
     const log = [];
     let isDown = true;
     const handler = async (_, ctx) => {

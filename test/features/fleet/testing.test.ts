@@ -10,7 +10,7 @@ const only = (handler, more = {}, options = {}) =>
   fleet({ name: 'test', agents: [agent('work', { inputs: [Job], outputs: [Done], ...options }, handler)], ...more });
 const numbers = async (app) => (await app.outputs()).map(({ message }) => message.data.n);
 
-it('gives every input one output under crashes, duplicates and delays, and repeats a seed exactly', async () => {
+it('simulateFleet gives each input one output under faults, deterministically for a seed', async () => {
   const definition = only(async ({ n }, ctx) => {
     const doubled = await ctx.step('double', () => 2 * n);
     await ctx.sleep(n * 86_400_000);
@@ -29,7 +29,7 @@ it('gives every input one output under crashes, duplicates and delays, and repea
   expect(await simulateFleet(definition, { seed: 4, seeds: 5 }, scenario)).toEqual(runs.slice(3, 8));
 });
 
-it('finds a side effect outside a step, and names a seed that shows it again', async () => {
+it('simulateFleet detects a side effect outside a step and reports a reproducing seed', async () => {
   let charges = 0;
   const careless = only(async (_, ctx) => {
     charges += 1;
@@ -48,7 +48,7 @@ it('finds a side effect outside a step, and names a seed that shows it again', a
   await expect(simulateFleet(careless, { seed }, scenario)).rejects.toThrow(error.message);
 });
 
-it("runs the support desk's memory, call, policy and approval", async () => {
+it('simulateFleet runs the support desk example with its memory, call, policy and approval', async () => {
   const [Ticket] = support.inputs;
   await simulateFleet(support, { seeds: scaled(5, 200) }, async (app) => {
     for (const id of ['a', 'b', 'c']) {
@@ -80,7 +80,7 @@ it('fires each tick of a schedule once, across a crash', async () => {
   });
 });
 
-it('stops virtual time while a handler waits for something real', async () => {
+it('simulateFleet pauses virtual time while a handler awaits real I/O', async () => {
   const definition = only(
     async ({ n }, ctx) => ctx.emit(Done, { n: await sleep(20, n) }),
     {},

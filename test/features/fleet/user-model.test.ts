@@ -11,7 +11,7 @@ const WHY = 'runs a fleet four times, with a restart and an erasure';
 const embedded = (home = newHome()) => ({ open: (definition) => definition.open({ home }) });
 
 it.for(Array.from({ length: scaled(1, 20) }, (_, i) => `${SEED}/${i}`))(
-  'a user observes the same without the other users (seed %s)',
+  'what a user observes does not depend on other users (seed %s)',
   LONG,
   async (seed, { annotate }) => {
     await annotate(WHY);
@@ -19,7 +19,7 @@ it.for(Array.from({ length: scaled(1, 20) }, (_, i) => `${SEED}/${i}`))(
   },
 );
 
-it('a user observes the same through a user token', LONG, async ({ annotate }) => {
+it('a user token gives the same isolated view', LONG, async ({ annotate }) => {
   await annotate(WHY);
   await checkIsolation(`${SEED}/token`, async () => {
     const api = await startApi();
@@ -41,7 +41,7 @@ it('a user observes the same through a user token', LONG, async ({ annotate }) =
   });
 });
 
-it('the comparison notices a lookup that ignores the user', LONG, async ({ annotate }) => {
+it('the isolation check detects a lookup that ignores the user', LONG, async ({ annotate }) => {
   await annotate(WHY);
   const view = (app, user) => ({ ...app.forUser(user), describe: (id) => app.describe(id) });
   await expect(checkIsolation('planted', () => ({ ...embedded(), view }), 0)).rejects.toThrow('observes with the seed');

@@ -68,7 +68,7 @@ describe('an embedded fleet', () => {
     }
   });
 
-  it('recognises a repeat of a message from before its contract named a user', async () => {
+  it('deduplicates a message that was stored before its contract had a user field', async () => {
     const home = newHome();
     const sendAll = async (terms, users) => {
       const Ask = defineContract('ask', fields, terms);
@@ -85,7 +85,7 @@ describe('an embedded fleet', () => {
     expect(after).not.toContain(true);
   });
 
-  it('takes the queued messages of two users with one id and one key', async () => {
+  it('accepts queued messages of two users with the same id and idempotency key', async () => {
     const home = newHome();
     const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
     const queued = [];
@@ -133,7 +133,7 @@ describe('an embedded fleet', () => {
   });
 });
 
-it('a rolling upgrade keeps the common addresses, and recognises repeats in both directions', async () => {
+it('a rolling upgrade keeps shared ids and deduplicates between both versions', async () => {
   let isUpgraded = false;
   const app = await openPartitions(shop(), { hasUserAddresses: () => isUpgraded });
   const send = (from) => Promise.all(['key', { id: 'x' }].map((how) => app.send(Echo, { from }, how)));

@@ -56,7 +56,7 @@ export function userNamespaceTests(run) {
     expect(() => app.forUser(undefined)).toThrow('forUser');
   });
 
-  test('a chosen id needs its user once two messages have it', async (app) => {
+  test('a custom id that two users share can be looked up only with the user', async (app) => {
     const { id } = await app.send(Hold, { from: 'ann' }, { id: 'x', attributes: { kind: 'a' } });
     expect(await app.describe('x')).toMatchObject({ id, user: 'ann' });
     const bob = app.forUser('bob');

@@ -62,7 +62,7 @@ export function userTests(newPlace) {
     await expect(app.call(Ask, { who: 'ann', text: 'secret', how: { instance: 'a' } })).rejects.toThrow('end user');
   });
 
-  it("an agent's own memory of a user is theirs", async () => {
+  it("an agent's private memory about a user belongs to that user", async () => {
     const keeper = agent('keeper', { offers: [Say, Plain] }, async ({ text, scope = 'agent', scopes }, ctx) => {
       if (text !== undefined) return ctx.learn({ text, scope });
       return (await ctx.recall({ text: 'locker', scopes })).map((one) => one.text).toSorted();
@@ -85,7 +85,7 @@ export function userTests(newPlace) {
     expect((await app.memory()).engrams()).toHaveLength(2);
   });
 
-  it.each(['linked', 'only in the history'])("a user's common memory is named, and erased on request: %s", async (kind) => {
+  it.each(['linked', 'only in the history'])("a user's shared memory is reported, and erased on request: %s", async (kind) => {
     const app = await (await newPlace()).open(desk());
     for (const who of ['ann', 'bob']) await app.call(Say, { who, text: `tip of ${who}`, how: { scope: 'universal' } });
     await app.settled();

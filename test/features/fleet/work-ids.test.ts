@@ -13,7 +13,7 @@ const waitFor = (check) => vi.waitFor(check, { timeout: 60_000 });
 
 // An empty state directory stands for a restore to the time before the first message.
 describe('idempotency keys', { timeout: 120_000 }, () => {
-  it('are the same for all that an order causes after a restore, and differ for different work', async () => {
+  it("stay the same for an order's effects after a restore, but differ for other work", async () => {
     const lives = [workShop(), workShop(true)];
     for (const { shop, bank } of lives) {
       const home = newHome();
@@ -55,7 +55,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     expect(new Set(keys).size).toBe(40);
   });
 
-  it('belong to a tick, however the ticks are batched', async () => {
+  it('are stable for each schedule tick, however the ticks are batched', async () => {
     const Tick = defineContract('tick', Type.Object({ label: Type.String() }));
     const schedules = ['a', 'b'].map((name) => ({
       name,

@@ -18,7 +18,7 @@ let home = '';
 beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-aliases-'))));
 afterEach(() => rmSync(home, { recursive: true, force: true }));
 
-it('builds the same agent from either spelling, or from both', () => {
+it('builds the same agent from the old option names, the new ones, or both', () => {
   const current = { inputs: [In], outputs: [Out], concurrency: 3, maxAttempts: 2, atMostOnce: true };
   const old = { takes: [In], says: [Out], atOnce: 3, tries: 2, once: true };
   const { plan } = agent('a', current, handler, { canary: { version: '2', handler, maxFailurePercent: 4 } });
@@ -30,7 +30,7 @@ it('builds the same agent from either spelling, or from both', () => {
   expect(new NonRetryableError()).toBeInstanceOf(GiveUp);
 });
 
-it('keeps one history when a program switches spelling', async () => {
+it('keeps its history when a program switches between option aliases', async () => {
   const seen = [];
   const before = agent('double', { takes: [In], says: [Out] }, ({ n }, { say }) => say(Out, { n: 2 * n }));
   const onSaid = ({ message }) => seen.push(message.data);

@@ -39,7 +39,7 @@ const ledgerOf = (home: string) =>
   readEntries(readApprovals(home).flows[0].store).map(({ body }) => Buffer.from(body).toString());
 
 describe('a message that needs approval', { timeout: 60_000 }, () => {
-  it('waits with its key but without a slot or an attempt, and the ledger names the approver', async () => {
+  it('waits with its ordering key but no slot or attempt, until a recorded approval', async () => {
     const { home, paid, start, request } = shop();
     const app = await start();
     for (const [order, amount] of [
@@ -84,7 +84,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     },
   );
 
-  it('is asked about once for all receivers and restarts, and still waits when the rule is gone', async () => {
+  it('requests one approval across receivers and restarts, even if the rule is removed', async () => {
     const { home, paid, asked, pay, start, request } = shop();
     const agents = [pay, agent('book', { inputs: [Refund] }, () => void paid.push('booked'))];
     let app = await start({ agents });
@@ -115,7 +115,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect([paid, asked.length, (await second.deadLetters()).length]).toEqual([[], 1, 2]);
   });
 
-  it('is not released by a key that is no operator, an altered decision, or a stored decision for other data', async () => {
+  it('is not released by a non-operator key, an altered decision or a decision for other data', async () => {
     const { root, home, paid, start, request } = shop();
     const app = await start();
     await app.send(Refund, { order: 'a', amount: 60 });

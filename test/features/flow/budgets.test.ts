@@ -45,7 +45,7 @@ describe('accounts', () => {
     expect(ledger).toMatchObject([{ budget_exhausted: 'a', limit: { tokens: 10 }, used: { tokens: 12 }, resumes_at: 1000 }]);
   });
 
-  it("pause every agent but the system's for the fleet's budget", () => {
+  it("pause all non-system agents when the fleet's budget is exhausted", () => {
     const { spend, paused } = accounts(undefined, { tokens: 10 });
     spend({ tokens: 5 });
     spend({ tokens: 5 }, 0, 'b');
@@ -65,7 +65,7 @@ describe('accounts', () => {
 
   it('start nothing with a budget of zero', () => expect(accounts({ usd: 0, perMs: 1000 }).paused(5000)).toEqual(['a']));
 
-  it('name what is wrong with a budget or a spend', () => {
+  it('reject an invalid budget or amount with the cause', () => {
     expect([{}, { usd: -1 }, { token: 1 }, { usd: 1, perMs: 0 }, 5].map(findInvalidBudget)).not.toContain(null);
     expect([{ tokens: 0.5 }, { usd: Number.NaN }, { usd: '1' }, null].map(findInvalidSpend)).not.toContain(null);
     expect(findInvalidSpend({ tokens: undefined, usd: 0.5 })).toBeNull();
@@ -158,7 +158,7 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
   });
 });
 
-it('aiUsage counts what is missing as zero, and refuses what is not usage', () => {
+it('aiUsage treats missing counts as zero and rejects invalid usage', () => {
   expect(aiUsage({ inputTokens: undefined, outputTokens: 5 })).toEqual({ tokens: 5, usd: 0, inputTokens: 0, outputTokens: 5 });
   expect(() => aiUsage(Promise.resolve({}))).toThrow('await');
   expect(() => aiUsage({ inputTokens: 1 }, { input: 3 })).toThrow('inputPerMillion');

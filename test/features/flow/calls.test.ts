@@ -5,8 +5,8 @@ import { agent, defineContract, NonRetryableError, Type } from '../../../src/ent
 import { flowHome, suspended } from './fixture.ts';
 
 const data = Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() });
-const of = (name: string) => defineContract(`test.intent.${name}.v1`, data, { orderingKey: 'key', result: Type.Number() });
-const [Outer, Inner] = [of('outer'), of('inner')];
+const contract = (name: string) => defineContract(`test.intent.${name}.v1`, data, { orderingKey: 'key', result: Type.Number() });
+const [Outer, Inner] = [contract('outer'), contract('inner')];
 const Out = defineContract('test.event.out.v1', data);
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
@@ -57,7 +57,7 @@ it('rejects a call whose callee fails or returns an invalid result, and cancels 
   ]);
 });
 
-it('recurses with one slot, and rejects a call that its own ordering key would block', async () => {
+it('allows recursion at concurrency 1, but rejects a call that its own ordering key would block', async () => {
   const sum = agent('sum', { offers: [Outer], concurrency: 1, waitingMax: 1 }, async ({ key, n }, ctx) =>
     n === 0 ? 0 : n + (await ctx.call(Outer, { n: n - 1, ...(key === undefined ? {} : { key }) })),
   );

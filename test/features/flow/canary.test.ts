@@ -42,7 +42,7 @@ const agent: FlowAgent = {
   next: { edition: EDITION, share: 50, costMax: 50_000 },
 };
 
-interface Begun {
+interface StartedAttempt {
   readonly item: string;
   readonly n: number;
   readonly isNext: boolean;
@@ -53,7 +53,7 @@ class Shop implements Scenario {
   readonly #shop: Place;
   readonly #till: Place;
   readonly #isGood: boolean;
-  readonly #begun: Begun[] = [];
+  readonly #begun: StartedAttempt[] = [];
   /** When it was rolled back for the first time, whatever the flow remembers of it. */
   #overSince: number | null = null;
 
@@ -114,23 +114,24 @@ class Shop implements Scenario {
   }
 
   end(): void {
-    const wrong = (what: string, detail: string): void => this.#simulation.violation(what, detail);
+    const reportViolation = (what: string, detail: string): void => this.#simulation.violation(what, detail);
     const [release] = this.#shop.table('flow', 'release') as Release[];
     const { state, why } = release!;
-    if (this.#isGood ? state === 'rolled-back' : state !== 'rolled-back') wrong('decided', `${state}: ${why}`);
-    if (this.#shop.letters().length > 0) wrong('lost', `${this.#shop.letters().length} messages were given up`);
+    if (this.#isGood ? state === 'rolled-back' : state !== 'rolled-back') reportViolation('decided', `${state}: ${why}`);
+    if (this.#shop.letters().length > 0) reportViolation('lost', `${this.#shop.letters().length} messages were given up`);
     const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(({ message }) => message.data);
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
     for (let n = 0; n < ITEMS; n++) {
       const mine = billed.filter(({ item }) => item === `i${n}`);
       const asked = Array.from({ length: COUNT }, (_, each) => each).filter((each) => each % ITEMS === n);
       const missing = asked.filter((each) => !unheard.has(each) && !mine.some((one) => one.n === each));
-      if (missing.length > 0) wrong('lost', `${missing.join(', ')} came to no end`);
+      if (missing.length > 0) reportViolation('lost', `${missing.join(', ')} came to no end`);
       // One memory, whoever had the message: it counts without a gap, and nothing twice.
-      if (mine.some(({ by }, at) => by !== `${at + 1}`)) wrong('memory', `i${n} counted ${mine.map(({ by }) => by).join(', ')}`);
+      if (mine.some(({ by }, at) => by !== `${at + 1}`))
+        reportViolation('memory', `i${n} counted ${mine.map(({ by }) => by).join(', ')}`);
       const editions = this.#begun.filter(({ item }) => item === `i${n}`).map(({ isNext }) => isNext);
       if (this.#isGood && editions.lastIndexOf(false) > editions.indexOf(true) && editions.includes(true))
-        wrong('edition', `i${n} went back to the edition before`);
+        reportViolation('edition', `i${n} went back to the edition before`);
     }
   }
 }
@@ -143,17 +144,14 @@ const run = (seed: number, isGood: boolean, plant: (room: Actor) => Actor = (roo
   return simulate(options, (simulation) => new Shop(simulation, isGood, plant));
 };
 
-it.each([true, false])(
-  'an edition is judged by what it does, whenever the host dies, and costs no message (it is good: %s)',
-  (isGood) => {
-    const results = Array.from({ length: SEEDS }, (_, seed) => run(seed, isGood));
-    const broken = results.filter(({ violations }) => violations.length > 0);
-    expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
-    expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(0);
-  },
-);
+it.each([true, false])('a canary is promoted or rolled back without losing messages under crashes (healthy: %s)', (isGood) => {
+  const results = Array.from({ length: SEEDS }, (_, seed) => run(seed, isGood));
+  const broken = results.filter(({ violations }) => violations.length > 0);
+  expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
+  expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(0);
+});
 
-it('a flow that forgets with a crash what it had decided is found out', () => {
+it('the checker detects a flow that loses its canary decision in a crash', () => {
   const forgets = (room: Actor): Actor =>
     changed(room, {
       load: (records, now, out) =>

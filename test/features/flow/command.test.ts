@@ -33,7 +33,7 @@ async function skein(...args: string[]): Promise<{ code: number; document: Recor
 
 const opened = (): Promise<Flow> => openFlow({ home, name: 'shop', takes: [Asked], says: [Counted], agents: [count] });
 
-it('a flow is seen and decided about from any terminal, while its program runs and after it', async () => {
+it('the CLI shows a flow and controls its canary, whether it is running or stopped', async () => {
   expect((await skein()).page).toMatch(/^there are no flows in /);
   const flow = await opened();
   await Promise.all(Array.from({ length: 24 }, (_, n) => flow.tell(Asked, { item: `i${n % 12}`, n })));
@@ -65,7 +65,7 @@ it('a flow is seen and decided about from any terminal, while its program runs a
   await again.close();
 });
 
-it('its messages go again through the agents of a module, as they are or through their next edition', async () => {
+it("replay runs recorded messages through a module's current or canary agents", async () => {
   const same = await skein('replay', 'shop', './counting.ts');
   expect(same).toMatchObject({ code: 0, document: { messages: 24, differing: 0 } });
   const next = await skein('replay', 'shop', './counting.ts', '--next');
@@ -75,7 +75,7 @@ it('its messages go again through the agents of a module, as they are or through
   );
 });
 
-it('agents meet what their contracts allow and nobody thought of, and fail with the fewest messages that show it', async () => {
+it('fuzz finds handler bugs with contract-valid input and shrinks the failing messages', async () => {
   const { code, document, page } = await skein('fuzz', './fragile.ts', '--messages', '500');
   const data = { n: 0 };
   expect(code).toBe(1);
@@ -102,7 +102,7 @@ it.each([
   [['rollback', 'shop', 'till'], 'rollback requires an agent of shop that has a canary: agents with a canary: count'],
   [['replay', 'shop'], 'replay requires a module that exports agents and does not open the flow'],
   [['replay', 'shop', './counting.ts', '--agent', 'cuont'], './counting.ts exports no agent cuont; did you mean count?'],
-])('what is meant otherwise is said with what to do: %j', async (args, what) => {
+])('rejects invalid arguments with a usage error: %j', async (args, what) => {
   expect(await skein(...args)).toMatchObject({
     code: 2,
     document: { what: typeof what === 'string' ? what : expect.stringMatching(what) },

@@ -83,11 +83,11 @@ function checkCharges(charges) {
 }
 
 it.for(Array.from({ length: scaled(12, 500) }, (_, seed) => seed))(
-  'keeps each item its results, keys and signals through crashes, retries and reordering: seed %i',
+  "keeps each item's results, keys and signals through crashes, retries and reordering: seed %i",
   async (seed) => play(seed, false),
 );
 
-it('notices items that are identified by their position', async () => {
+it('the checker detects items that are identified by position', async () => {
   await expect(play(0, true)).rejects.toThrow(/exchanged identity|NonDeterminismError/);
 });
 

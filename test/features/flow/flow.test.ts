@@ -20,12 +20,12 @@ import {
 import { decideEdition } from '../../../src/features/flow/inspection/inspect.ts';
 
 const closed = { additionalProperties: false } as const;
-const of = (type: string, terms = {}) =>
+const contract = (type: string, terms = {}) =>
   defineContract(type, Type.Object({ item: Type.String(), n: Type.Integer() }, closed), { orderingKey: 'item', ...terms });
-const Asked = of('shop.event.asked.v1', { durability: 'ephemeral' });
-const Priced = of('shop.event.priced.v1');
-const Billed = of('shop.event.billed.v1');
-const Risky = of('shop.intent.risky.v1', { risk: 'gated' });
+const Asked = contract('shop.event.asked.v1', { durability: 'ephemeral' });
+const Priced = contract('shop.event.priced.v1');
+const Billed = contract('shop.event.billed.v1');
+const Risky = contract('shop.intent.risky.v1', { risk: 'gated' });
 
 let home = '';
 const flows: Flow[] = [];
@@ -39,7 +39,7 @@ const open = async (options: Partial<FlowOptions> & Pick<FlowOptions, 'agents'>)
   flows.push(flow);
   return flow;
 };
-const pass = (name: string, from: Contract, to: typeof Priced, work: (n: number) => unknown = () => {}) =>
+const forwardingAgent = (name: string, from: Contract, to: typeof Priced, work: (n: number) => unknown = () => {}) =>
   agent(name, { takes: [from], says: [to], tries: 2 }, async (data, { say }) => {
     const { item, n } = data as { item: string; n: number };
     await work(n);
@@ -51,8 +51,8 @@ const billed = async (flow: Flow): Promise<unknown[]> => (await flow.said()).map
 const untilStopped = (signal: AbortSignal): Promise<unknown> => once(signal, 'abort');
 
 describe('a flow', () => {
-  it('brings each message through all agents, once, in order for each key, with its cause', async () => {
-    const flow = await open({ agents: [pass('price', Asked, Priced), pass('bill', Priced, Billed)] });
+  it('passes each message through all agents exactly once, in key order and with its causation', async () => {
+    const flow = await open({ agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Priced, Billed)] });
     const all = Array.from({ length: 30 }, (_, n) => ({ item: `i${n % 3}`, n }));
     await Promise.all(all.map((one) => flow.tell(Asked, one, `ask ${one.n}`)));
     await flow.tell(Asked, all[0]!, 'ask 0');
@@ -70,7 +70,7 @@ describe('a flow', () => {
     ]);
   });
 
-  it('remembers for each key, and leaves nothing of a try that failed', async () => {
+  it('keeps state per key, discarding the changes of a failed attempt', async () => {
     let fails = 2;
     const count = agent(
       'count',
@@ -98,13 +98,15 @@ describe('a flow', () => {
     ]);
   });
 
-  it('lays a message down after its last try, for the agent that gave it up, and takes it again from there', async () => {
+  it('dead-letters a message after its last attempt, and retries it at the agent that failed', async () => {
     let broken = true;
     const seen: number[] = [];
-    const price = pass('price', Asked, Priced, (n) => {
+    const price = forwardingAgent('price', Asked, Priced, (n) => {
       if (broken && n === 2) throw new Error('no price for it');
     });
-    const flow = await open({ agents: [price, pass('watch', Asked, Billed, (n) => seen.push(n)), pass('bill', Priced, Billed)] });
+    const flow = await open({
+      agents: [price, forwardingAgent('watch', Asked, Billed, (n) => seen.push(n)), forwardingAgent('bill', Priced, Billed)],
+    });
     for (const n of [1, 2, 3]) await flow.tell(Asked, { item: 'a', n });
     await flow.settled();
     const [letter, ...more] = await flow.deadLetters();
@@ -121,7 +123,7 @@ describe('a flow', () => {
     expect(await billed(flow)).toHaveLength(6);
   });
 
-  it('gives up at once what its agent gives up, and what it must not say', async () => {
+  it('dead-letters a message whose handler throws GiveUp or emits invalid data', async () => {
     const refuse = agent('refuse', { takes: [Asked], says: [Billed] }, ({ n }, { say }) => {
       if (n === 1) throw new GiveUp('never');
       say(Billed, { item: 'a', n: 1.5 });
@@ -136,7 +138,7 @@ describe('a flow', () => {
     ]);
   });
 
-  it('stops an agent by a halt in the middle of its work, and goes on with the same message after the resume', async () => {
+  it('interrupts a handler at a halt and continues its message after the resume', async () => {
     const top = home;
     execFileSync('git', ['init', '-q'], { cwd: top });
     home = join(top, '.skein');
@@ -172,11 +174,11 @@ describe('a flow', () => {
     home = top;
   });
 
-  it('lets a risky intent pass only where a policy permits it, and lays down what a halt found on its way', async () => {
+  it('dead-letters a risky intent that no policy permits or that a halt blocks', async () => {
     const top = home;
     execFileSync('git', ['init', '-q'], { cwd: top });
     home = join(top, '.skein');
-    const agents = [pass('ask', Asked, Risky), pass('act', Risky, Billed)];
+    const agents = [forwardingAgent('ask', Asked, Risky), forwardingAgent('act', Risky, Billed)];
     const strict = await open({ agents });
     await strict.tell(Asked, { item: 'a', n: 1 });
     await strict.settled();
@@ -204,7 +206,7 @@ describe('a flow', () => {
     home = top;
   });
 
-  it('says when an agent was over its target in three intervals, and by its name', async () => {
+  it('alerts when an agent misses its latency target for three intervals', async () => {
     vi.useFakeTimers({ toFake: ['setInterval'] });
     const alerts: string[] = [];
     const slow = agent('slow', { takes: [Asked], says: [Billed], slo: { p95: 1 } }, async (data, { say }) => {
@@ -228,7 +230,7 @@ describe('a flow', () => {
     expect((await flow.status()).whole).toMatchObject({ done: 3, p95: expect.any(Number) });
   });
 
-  it('comes to the same again, and shows where a changed agent first decides otherwise', async () => {
+  it('replays deterministically and reports where a changed agent first diverges', async () => {
     const sum = (factor: number) =>
       agent('sum', { takes: [Asked], says: [Billed], memory: 0 }, ({ item, n }, { say, memory, remember }) => {
         const next = memory + (n > 2 ? n * factor : n);
@@ -259,7 +261,7 @@ describe('a flow', () => {
     expect(await replay((n, text) => ({ n: n + 1, text }))).toMatchObject({ messages: 3, differing: 3 });
   });
 
-  it('rolls a next edition back that fails, loses nothing by it, and tries it again only when its text has changed', async () => {
+  it('rolls back a failing canary without losing messages, until its source changes', async () => {
     const called: string[] = [];
     const count = (next: { edition: string; handler: (data: { item: string; n: number }) => unknown }) =>
       agent(
@@ -299,7 +301,7 @@ describe('a flow', () => {
     expect(called.length).toBeGreaterThan(before);
   });
 
-  it('keeps to one try what an agent changes in its memory or its message', async () => {
+  it("confines a handler's mutations of state and message to that attempt", async () => {
     const terms = { takes: [Asked], says: [Billed], memory: { sum: 0 }, tries: 1 };
     const count = agent('count', terms, (data, { say, memory, remember }) => {
       const { item, n } = data;
@@ -318,7 +320,7 @@ describe('a flow', () => {
     expect((await flow.deadLetters())[0]!.bytes).toContain('"n":10');
   });
 
-  it('lets those wait who tell more at once than a queue holds, and keeps their order', async () => {
+  it('applies backpressure to senders at a full queue, preserving their order', async () => {
     const bill = agent('bill', { takes: [Asked], says: [Billed], waitingMax: 8 }, (data, { say }) => say(Billed, data));
     const flow = await open({ agents: [bill] });
     const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
@@ -327,7 +329,7 @@ describe('a flow', () => {
     expect([(await flow.deadLetters()).length, await billed(flow)]).toEqual([0, all]);
   });
 
-  it('begins an agent that works once no second time, after an error or a halt', async () => {
+  it('does not rerun an at-most-once agent after an error or a halt', async () => {
     execFileSync('git', ['init', '-q'], { cwd: home });
     const begun: number[] = [];
     const working = Promise.withResolvers<void>();
@@ -352,7 +354,7 @@ describe('a flow', () => {
     expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
   });
 
-  it('does not call an edition again that was at work when the program ended, and was rolled back since', async () => {
+  it('does not resume an interrupted message on a version that was since rolled back', async () => {
     let calls = 0;
     const working = Promise.withResolvers<void>();
     const bill = agent('bill', { takes: [Asked], says: [Billed], tries: 1 }, (data, { say }) => say(Billed, data), {
@@ -376,7 +378,7 @@ describe('a flow', () => {
     expect([calls, await billed(again)]).toEqual([1, [{ item: 'a', n: 1 }]]);
   });
 
-  it('holds the time for which its program was away against no message', async () => {
+  it("does not count downtime towards a message's timeout", async () => {
     const working = Promise.withResolvers<void>();
     const terms = { takes: [Asked], says: [Billed], tries: 1 };
     const cut = agent('bill', terms, (_, { signal }) => {
@@ -397,22 +399,22 @@ describe('a flow', () => {
     expect((await again.status()).agents).toMatchObject([{ done: 1, failed: 0, given_up: 0 }]);
   });
 
-  it('does not open without an agent that still has something to do', async () => {
+  it('refuses to open without an agent that has pending messages', async () => {
     const never = agent('later', { takes: [Asked], says: [Billed] }, () => Promise.reject(new Error('not yet')));
     const flow = await open({ agents: [never] });
     await flow.tell(Asked, { item: 'a', n: 1 });
     await flows.pop()!.close();
-    await expect(open({ agents: [pass('other', Asked, Billed)] })).rejects.toThrow(
+    await expect(open({ agents: [forwardingAgent('other', Asked, Billed)] })).rejects.toThrow(
       'a shop.event.asked.v1 message is still queued for agent later: keep that agent and contract in the flow until its queue is empty',
     );
   });
 
-  it('is refused with names when its contracts do not fit together', async () => {
+  it('refuses to open with mismatched contracts and names them', async () => {
     const wrong = openFlow({
       home,
       name: 'x',
       takes: [Asked],
-      agents: [pass('price', Asked, Priced), pass('bill', Billed, Priced)],
+      agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Billed, Priced)],
     });
     await expect(wrong).rejects.toThrow(
       /shop\.event\.priced\.v1 is emitted by price, bill, but no agent receives it.*billed\.v1 is an input of bill, but no agent emits it/,

@@ -21,9 +21,7 @@ function shop(home: string, dots: number): Promise<string> {
   return new Promise((resolve) => child.on('close', () => resolve(text.trim().split('\n').at(-1)!)));
 }
 
-it('a flow that is killed again and again, with a next edition that never works, loses no message, doubles none and keeps their order', async ({
-  annotate,
-}) => {
+it('a repeatedly killed flow with a broken canary handles each message once and in order', async ({ annotate }) => {
   await annotate('starts four real processes, and kills three');
   const home = mkdtempSync(join(tmpdir(), 'skein-shop-'));
   for (const dots of [1, 17, 23]) await shop(home, dots);

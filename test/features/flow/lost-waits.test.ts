@@ -228,7 +228,7 @@ it.each(shapes)('gives a signal to %s that is awaited again after it lost in %s'
   expect(await play(handler, [[2, 'a']])).toEqual(['a', null]);
 });
 
-describe.each(Object.keys(timeouts))('a wait that has lost in %s', (name) => {
+describe.each(Object.keys(timeouts))('a signal wait that lost a race in %s', (name) => {
   const handler = async (_, ctx) => {
     const late = wait(ctx);
     await timeouts[name](ctx, late);
@@ -254,12 +254,12 @@ describe.each(Object.keys(timeouts))('a wait that has lost in %s', (name) => {
     expect(await play(older, [[2, 'a']])).toBe('a');
   });
 
-  it('leaves it to the next wait of an at-most-once handler', async () => {
+  it('leaves the signal to the next wait of an at-most-once handler', async () => {
     const options = { atMostOnce: true, timeoutMs: Infinity };
     expect(await play(rounds(returned, timeouts[name], false), SIGNALS, { options })).toBe('abcd');
   });
 
-  it('leaves an early signal to the next wait in the first run that waits, after many that did not', async () => {
+  it('leaves an early signal to the next wait, even after many runs without a wait', async () => {
     let waits = false;
     const rare = async (_, ctx) => {
       if (!waits) return void (await Promise.all(Array.from({ length: 3000 }, async () => {})));
@@ -322,7 +322,7 @@ it('serves parallel waits in order after one has lost', async () => {
   expect(await play(handler, signals)).toEqual(['a', 'b']);
 });
 
-it.each(['a helper like p-timeout', 'a deferred'])('follows a race in %s that begins after I/O, on a real host', async (name) => {
+it.each(['a helper like p-timeout', 'a deferred'])('detects a race in %s that begins after I/O, on a real host', async (name) => {
   const worker = agent('work', { offers: [Job] }, async (_, ctx) => {
     const slow = async () => (await ctx.busy(new Promise((resolve) => void setImmediate(resolve))), await afterStep(ctx));
     const promise = (async () => await slow())();

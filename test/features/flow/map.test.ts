@@ -35,7 +35,7 @@ it('returns results in the order of the items, and keeps the limit while they sl
   expect(times).toEqual({ 3: 0, 1: 0, 2: 1 });
 });
 
-it('follows the keys across a deploy that reorders, adds and removes items', async () => {
+it('matches items by key across a deploy that reorders, adds and removes them', async () => {
   const [ran, { open }] = [[], flowHome()];
   const version = (list) =>
     agent('work', { offers: [Job] }, (_, ctx) =>
@@ -79,7 +79,7 @@ it('keeps the keys when I/O outside steps ends in another order on a retry', asy
   expect(keys.a[0]).not.toBe(keys.b[0]);
 });
 
-it('finishes the started items after a failure, starts no others, and continues when the dead letter is retried', async () => {
+it('finishes only the started items after a failure, and the rest on a dead-letter retry', async () => {
   const ran = [];
   let isBroken = true;
   const handler = (_, ctx) =>

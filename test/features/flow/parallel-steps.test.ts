@@ -107,7 +107,7 @@ it.for([
   expect([...owners.values()]).toEqual(firstRun.map((who) => [who]));
 });
 
-it('keeps a step that ended while the step ran from which a retry starts', async () => {
+it('keeps a step that finished in parallel with the step from which a retry starts', async () => {
   const ran = [];
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
     const [mailing, charged] = [Promise.withResolvers(), Promise.withResolvers()];

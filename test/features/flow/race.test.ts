@@ -47,7 +47,7 @@ it('leaves a late signal to the next wait', async () => {
   expect(await simulate(handler, scenario)).toEqual(['late', 'ada']);
 });
 
-it.each([false, true])('gives back, in order, a signal that a loser had received (started early: %s)', async (isEarly) => {
+it.each([false, true])('requeues, in order, a signal that a losing wait had received (started early: %s)', async (isEarly) => {
   const handler = async (_, ctx) => {
     await ctx.sleep('1d');
     const waits = { a: ctx.waitForSignal('a'), b: ctx.waitForSignal('b') };

@@ -11,7 +11,7 @@ const data = Type.Object({ key: Type.String(), n: Type.Integer() });
 const Job = defineContract('test.event.job.v1', data, { orderingKey: 'key' });
 const Sum = defineContract('test.event.sum.v1', data);
 
-it('makes a message that kills the process a dead letter, and finishes its neighbours', async ({ annotate }) => {
+it('dead-letters a message that crashes the process, and finishes the others', async ({ annotate }) => {
   await annotate('starts a real process until it survives');
   const { home } = flowHome();
   const run = () =>
@@ -28,7 +28,7 @@ it('makes a message that kills the process a dead letter, and finishes its neigh
   expect(readFileSync(join(home, 'steps'), 'utf8').trim().split('\n').toSorted()).toEqual(['a', 'b', 'poison']);
 }, 120_000);
 
-it('holds no graceful close against a running message', async () => {
+it('does not count a graceful close as a crash of the running message', async () => {
   const { open } = flowHome();
   const attempts: number[] = [];
   for (let n = 0; n < 4; n++) {

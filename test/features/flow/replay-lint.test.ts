@@ -78,7 +78,7 @@ describe('the scan of a handler', () => {
 });
 
 describe('opening a flow', () => {
-  it('warns once with the file and line, and runs the handler all the same', async () => {
+  it('warns once with the file and line, but still runs the handler', async () => {
     const warnings = collectWarnings();
     const { open } = flowHome();
     async function handler(_, ctx) {

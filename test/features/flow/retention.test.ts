@@ -56,7 +56,7 @@ async function order(key: string, text = 'tea', customer = 'acme') {
 }
 
 /** A time that separates what happened before from what happens after. */
-async function moment() {
+async function cutoffTime() {
   await sleep(5);
   const now = Date.now();
   await sleep(5);
@@ -84,19 +84,19 @@ const places = () => repositoryPlaces(home, process.env, home);
 const store = () => findLedgerStores(places(), []).stores.get('host/flow/shop')!;
 const prune = async (before: number, dryRun = false) => (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];
 const explain = (subject: string) => explainMessage(findLedgerStores(places(), []).stores, subject);
-const story = async (subject: string) => (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
+const explainAsText = async (subject: string) => (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
 
 it('explains a message by its id, its key or a message that it caused, with its steps, calls, usage and outputs', async () => {
   await open();
   const [id, other] = await Promise.all([order('order-1'), order('order-2', 'coffee', 'other')]);
   await flow.settled();
-  const text = await story(id);
+  const text = await explainAsText(id);
   expect(text).toMatch(
     /order\.v1.*reached flow[^]*step draft returned 3[^]*used 12 tokens and \$0\.5[^]*called shop\.intent\.quote\.v1[^]*agent quote completed[^]*emitted shop\.event\.invoice\.v1 \{"cents":300\}[^]*agent bill completed/,
   );
   expect(text).not.toMatch(new RegExp(`${other}|returned 6`));
-  expect(await story('order-1')).toBe(text);
-  expect(await story(/agent quote completed \S+ \(message (\w+)/.exec(text)![1]!)).toBe(text);
+  expect(await explainAsText('order-1')).toBe(text);
+  expect(await explainAsText(/agent quote completed \S+ \(message (\w+)/.exec(text)![1]!)).toBe(text);
   expect(await explain('order-3')).toMatchObject({ ok: false, problem: { kind: 'missing', details: [] } });
 });
 
@@ -106,11 +106,11 @@ it('replays steps, waits and calls from their recorded results, over a range who
   const waiting = await order('w', 'wait', 'slow');
   await close();
   await open();
-  const from = await moment();
+  const from = await cutoffTime();
   await flow.signal(waiting, 'go', null);
   await flow.result(waiting);
   await order('b', 'x'.repeat(400_000));
-  const to = await moment();
+  const to = await cutoffTime();
   await order('c');
   const ran = drafts;
   const replay = (factor: number, range = {}) => replayFlow({ home, name: 'shop', agents: [bill(factor)], ...range });
@@ -126,16 +126,16 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   await open();
   const done = await order('old');
   const waiting = await order('open', 'wait', 'slow');
-  await vi.waitFor(async () => expect(await story(waiting)).toContain('waits for signal go'), 60_000);
+  await vi.waitFor(async () => expect(await explainAsText(waiting)).toContain('waits for signal go'), 60_000);
   await close();
   const { checkpoint } = verifyAllLedgers(places(), [], null).value;
-  const before = await moment();
+  const before = await cutoffTime();
   await open();
   await order('new', 'tea', 'other');
   if (state === 'stopped') await close();
 
   const planned = await prune(before, true);
-  expect(await story(done)).toContain('agent bill completed');
+  expect(await explainAsText(done)).toContain('agent bill completed');
   const pruned = await prune(before);
   expect(pruned).toMatchObject({ live: state === 'running', error: null, entries: planned.entries, keptOpen: planned.keptOpen });
   expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
@@ -144,8 +144,8 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   expect(await explain('old')).toMatchObject({
     problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] },
   });
-  expect(await story('new')).not.toContain('pruned');
-  expect(await story('open')).toContain('step draft returned 4');
+  expect(await explainAsText('new')).not.toContain('pruned');
+  expect(await explainAsText('open')).toContain('step draft returned 4');
   expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({
     messages: 1,
     differing: 0,
@@ -170,7 +170,7 @@ it('removes the blobs that only pruned history refers to', async () => {
   const blobs = () => readdirSync(directory, { recursive: true }).filter((name) => name.length > 2);
   for (const name of blobs()) utimesSync(join(directory, name), 1, 1);
   expect(await prune(2000)).toMatchObject({ blobs: 0 });
-  const before = await moment();
+  const before = await cutoffTime();
   expect([await prune(before, true), blobs().length]).toMatchObject([{ blobs: 1 }, 2]);
   expect([await prune(before), blobs().length]).toMatchObject([{ blobs: 1 }, 1]);
   await open();
@@ -178,7 +178,7 @@ it('removes the blobs that only pruned history refers to', async () => {
   await flow.result(waiting);
 });
 
-it('prunes by itself only with a retention option', async ({ annotate }) => {
+it('prunes automatically only with a retention option', async ({ annotate }) => {
   await annotate('waits for the shortest retention to pass');
   await expect(open({ retention: { maxAge: 1000 } })).rejects.toThrow('maxAge');
   await open({ retention: { maxAgeMs: 1000 } });
@@ -203,8 +203,8 @@ it('keeps a three-step item in under 5.4 kB, and returns most of that when it is
   await close();
   const { size } = statSync(store());
   expect(size / count).toBeLessThan(5400);
-  expect((await story('item-7')).match(/completed/g)).toHaveLength(3);
-  await prune(await moment());
+  expect((await explainAsText('item-7')).match(/completed/g)).toHaveLength(3);
+  await prune(await cutoffTime());
   expect(statSync(store()).size).toBeLessThan(size / 2);
   expect(existsSync(`${store()}-wal`) ? statSync(`${store()}-wal`).size : 0).toBe(0);
   expect(verifyAllLedgers(places(), [], null).value).toMatchObject({ sound: true });

@@ -67,7 +67,7 @@ it("keeps the key of another item's failed step, through several retries", async
   ]);
 });
 
-it('takes a shared name for the step of the failed item', async () => {
+it("resolves an ambiguous step name to the failed item's step", async () => {
   expect(await retried(orders(3, shared), ['charge b'], 'reserve')).toEqual(['charge b!, mail, reserve b!, total']);
 });
 
@@ -78,7 +78,7 @@ it('refuses a name that may mean several items, and changes no key', async () =>
   ]);
 });
 
-it('repeats the rest of each item around a nested one, but nothing that ran beside the map', async () => {
+it('repeats the rest of the enclosing items of a nested map, but no parallel work', async () => {
   const handler = async (ctx, step) => {
     const groups = ctx.map(['x', 'y'], byName, async (group, ctx) => {
       await ctx.map(['a', 'b'], byName, (one, ctx) => ctx.sleep(1000).then(() => step(ctx, `charge ${group}${one}`)));
@@ -95,7 +95,7 @@ it('repeats the rest of each item around a nested one, but nothing that ran besi
 it.each([
   ['first', 'first!, mail!'],
   ['second', 'mail!, second!'],
-])('gives no other operation of a race a new key when it starts from the %s', async (from, expected) => {
+])("keeps the keys of a race's other operations when a retry starts from the %s", async (from, expected) => {
   const handler = async (ctx, step) => {
     await ctx.race({ first: step(ctx, 'first'), second: step(ctx, 'second') });
     await step(ctx, 'mail');

@@ -49,7 +49,7 @@ it('has the count and the latency of every interval in bounded storage, across r
   expect(tables.sample.size).toBeLessThanOrEqual(276);
 });
 
-it('says that work from before the first sample is missing, while the range covers it', async () => {
+it('reports missing data if the range starts before the first sample', async () => {
   const { counters, read, complete } = recorder();
   const at = Date.UTC(2026, 0);
   counters.done('work', 5);

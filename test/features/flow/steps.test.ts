@@ -128,7 +128,7 @@ it('lets a sleep win a race against a running step, and aborts the step', async 
 it.each([
   ['another step', ['charge'], 'stored as step "draft", but the handler now starts step "charge"'],
   ['no step', [], 'stored as step "draft", but the handler now returns'],
-])('makes a dead letter that names both sides if changed code has %s', async (_name, steps, detail) => {
+])('dead-letters a message with the recorded and the actual operation if changed code has %s', async (_name, steps, detail) => {
   const { open } = flowHome();
   const before = agent('worker', { offers: [Job] }, async (_, ctx) => {
     await ctx.step('draft', () => 1);
@@ -158,13 +158,13 @@ it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
   ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => ({ run() {} }))],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
   ['no agent offers test.event.answer.v1', (_, ctx) => ctx.call(Answer, { yes: true })],
-])('gives up at once with "%s"', async (detail, handler) => {
+])('fails without a retry with "%s"', async (detail, handler) => {
   const flow = await flowHome().open({ inputs: [Job], agents: [agent('worker', { inputs: [Job] }, handler)] });
   await expect(flow.call(Job, { n: 0 })).rejects.toThrow(detail);
   expect(await flow.deadLetters()).toMatchObject([{ triesTotal: 1 }]);
 });
 
-it('calls an at-most-once handler once although it waits, and counts spending once although a handler runs again', async () => {
+it('a wait neither reruns an at-most-once handler nor counts spending twice', async () => {
   let calls = 0;
   const spender = agent('spender', { inputs: [Job] }, async (_, ctx) => {
     ctx.spend({ tokens: 1 });

@@ -170,12 +170,12 @@ it.each([
     (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, log: undefined } : value),
   ],
   [
-    'who has made a call',
+    'the caller of a call',
     'stuck',
     (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value),
   ],
   ['its waits', 'stuck', (table: string, value: object | null) => (table === 'wait' ? null : value)],
-])('a flow that forgets %s in a crash is found out', async (_, checker, tamper) => {
+])('the checker detects a flow that loses %s in a crash', async (_, checker, tamper) => {
   const plant = (room: Actor): Actor =>
     changed(room, {
       handle: (next) => (input, context, out) =>

@@ -93,17 +93,18 @@ class Shop implements Scenario {
     for (const { agent, data } of this.#shop.letters()) note(agent === 'bill' ? data.by : agent, data, `given up by ${agent}`);
     // What the till gave up may have arrived all the same: it lost every answer.
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
-    const wrong = (what: string, detail: string): void => this.#simulation.violation(what, detail);
+    const reportViolation = (what: string, detail: string): void => this.#simulation.violation(what, detail);
     for (let n = 0; n < COUNT; n++)
       for (const agent of ['price', 'guess']) {
         const found = ends.get(`${agent} ${n}`) ?? [];
-        if (found.length === 0 && !unheard.has(n)) wrong('lost', `${n} came to no end at ${agent}`);
-        if (found.length > 1) wrong('doubled', `${n} came to ${found.length} ends at ${agent}: ${found.join(', ')}`);
+        if (found.length === 0 && !unheard.has(n)) reportViolation('lost', `${n} came to no end at ${agent}`);
+        if (found.length > 1) reportViolation('doubled', `${n} came to ${found.length} ends at ${agent}: ${found.join(', ')}`);
       }
     for (const item of ['i0', 'i1', 'i2'])
       for (const by of ['price', 'guess']) {
         const seen = billed.filter((one) => one.item === item && one.by === by).map(({ n }) => n);
-        if (seen.some((n, at) => n < (seen[at - 1] ?? 0))) wrong('order', `${item} by ${by} went out as ${seen.join(', ')}`);
+        if (seen.some((n, at) => n < (seen[at - 1] ?? 0)))
+          reportViolation('order', `${item} by ${by} went out as ${seen.join(', ')}`);
       }
   }
 }
@@ -114,7 +115,7 @@ const run = (seed: number, plant: (room: Actor) => Actor = (room) => room): Simu
   return simulate(options, (simulation) => new Shop(simulation, plant));
 };
 
-it('each message before an agent comes to one end, in order for each key, whenever the host dies', () => {
+it('each queued message gets exactly one outcome, in key order, under random host crashes', () => {
   const results = Array.from({ length: SEEDS }, (_, seed) => run(seed));
   const broken = results.filter(({ violations }) => violations.length > 0);
   expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
@@ -136,7 +137,7 @@ it.each<[string, string, (room: Actor) => Actor]>([
       }),
   ],
   [
-    'lets a message wait in memory only',
+    'does not persist a queued message',
     'lost',
     (room) =>
       changed(room, {
@@ -150,7 +151,7 @@ it.each<[string, string, (room: Actor) => Actor]>([
           }),
       }),
   ],
-])('a flow that %s is found out', (_, checker, plant) => {
+])('the checker detects a flow that %s', (_, checker, plant) => {
   for (let seed = 0; seed < 100; seed++) if (run(seed, plant).violations.some((one) => one.checker === checker)) return;
   expect.fail(`100 seeds, and nothing was ${checker}`);
 });

@@ -115,28 +115,34 @@ const cases = Object.keys(charges).flatMap((name) =>
   (name === 'a call' ? ['a suspension'] : ['a suspension', 'a failure', 'a crash']).map((how) => [name, how]),
 );
 
-it.each(cases)('a pool fails before a wrong effect, with %s and after %s', async (name, how) => {
+it.each(cases)('a worker pool fails before a replay causes a wrong effect, with %s and after %s', async (name, how) => {
   // With three items, no worker has a second one.
   for (const size of [3, 7]) expect(await interrupted(pool(size), charges[name], how)).toMatch(SWAPPED);
 });
 
-it.each(cases)('a map goes on, with %s and after %s', async (name, how) => {
+it.each(cases)('a parallel map continues, with %s and after %s', async (name, how) => {
   expect(await interrupted(mapped, charges[name], how)).toEqual(receipts(3));
 });
 
-it.each(['a suspension', 'a failure', 'a crash'])('a pool goes on after %s if each worker has the same items', async (how) => {
-  expect(await interrupted(pool(3), charges['a fresh token'], how, false)).toEqual(receipts(3));
-  expect(await interrupted(pool(7, 'before'), charges['a fresh token'], how)).toEqual(receipts(7));
-});
+it.each(['a suspension', 'a failure', 'a crash'])(
+  'a worker pool continues after %s if each worker gets the same items',
+  async (how) => {
+    expect(await interrupted(pool(3), charges['a fresh token'], how, false)).toEqual(receipts(3));
+    expect(await interrupted(pool(7, 'before'), charges['a fresh token'], how)).toEqual(receipts(7));
+  },
+);
 
 const throughThis = (ctx, n, charge) => new Worker(n, charge).start(ctx);
 
-it.each(['a suspension', 'a failure', 'a crash'])('steps that use `this` fail after %s only in another order', async (how) => {
-  for (const size of [3, 7]) expect(await interrupted(pool(size), throughThis, how)).toMatch(SWAPPED);
-  expect(await interrupted(mapped, throughThis, how, false)).toEqual(receipts(3));
-});
+it.each(['a suspension', 'a failure', 'a crash'])(
+  'steps that use `this` fail after %s only if their order changed',
+  async (how) => {
+    for (const size of [3, 7]) expect(await interrupted(pool(size), throughThis, how)).toMatch(SWAPPED);
+    expect(await interrupted(mapped, throughThis, how, false)).toEqual(receipts(3));
+  },
+);
 
-it('steps that all have the same input and a client go on in any order', async () => {
+it('steps that capture the same input and a client replay in any order', async () => {
   const sampling = (io, each, ctx) => {
     const client = new Worker({ a: { b: { c: { d: {} } } } }, () => 'a sample');
     return Promise.all(range(3).map(async (n) => (await io(n), await ctx.step('sample', () => client.run()), each(n))));
@@ -144,11 +150,11 @@ it('steps that all have the same input and a client go on in any order', async (
   expect(await interrupted(sampling, charges['a number'], 'a suspension')).toEqual(receipts(3));
 });
 
-it('a pool fails if it takes its items between two pieces of I/O', async () => {
+it('a worker pool fails on replay if it dequeues items between two I/O operations', async () => {
   expect(await interrupted(pool(3, 'between'), charges['a number'], 'a suspension')).toMatch(SWAPPED);
 });
 
-it('a pool fails if a worker takes the item of one that finds the queue empty', async () => {
+it("a worker pool fails on replay if one worker takes another's last item", async () => {
   let runs = 0;
   const oneWorker = (io, each) => {
     const lucky = runs++ % 2;
@@ -158,7 +164,7 @@ it('a pool fails if a worker takes the item of one that finds the queue empty', 
   expect(await interrupted(oneWorker, throughThis, 'a suspension')).toMatch(SWAPPED);
 });
 
-it('a map goes on if it loops, and its steps read a shared counter, a flag and a stock level', async () => {
+it('a parallel map in a loop continues although its steps read shared mutable values', async () => {
   let runs = 0;
   const looping = async (io, each, ctx) => {
     runs += 1;

@@ -217,7 +217,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     expect((await tracker.read(id))!.closedBlockers).toEqual([blocker]);
   });
 
-  it("keeps the version after its own comments, which hide nobody else's change", async () => {
+  it("changes a ticket's version for other accounts' changes, but not for its own comments", async () => {
     const id = await ticket();
     const before = await tracker.versions();
     await tracker.comment(id, 'status', 'Queued');
@@ -277,7 +277,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     await expect(tracker.comment('999999', 'status', 'Text')).rejects.toMatchObject({ code: 'refused' });
   });
 
-  it("neither lists nor updates another account's marked comment, and lists a quotation and its account's own words", async () => {
+  it("tells its own marked comments from another account's, from quotations and from unmarked ones", async () => {
     const id = await ticket();
     await tracker.comment(id, 'status', 'Working');
     await service.copyComment('eve', id);
@@ -325,7 +325,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     const date = 'Wed, 01 Jan 2020 00:00:00 GMT';
     const reset = { date, 'x-ratelimit-remaining': 0, 'x-ratelimit-reset': Date.parse(date) / 1000 + 900 };
 
-    it('classifies it without a retry, never takes it for a missing ticket, and never quotes the token', async () => {
+    it('classifies the error without retrying, reporting a missing ticket or leaking the token', async () => {
       const id = await ticket();
       await tracker.read(id);
       for (const [fault, code] of [
@@ -399,7 +399,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     await proxy[Symbol.asyncDispose]();
   });
 
-  it("opens one pull request despite a lost response, and updates it around people's edits", async () => {
+  it("opens one pull request despite a lost response, and preserves users' edits in updates", async () => {
     proxy.losesNextWrite = true;
     await expect(publish()).rejects.toMatchObject({ code: 'unavailable' });
     const { number, url, isNew } = await publish();
@@ -427,7 +427,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect(await forge.versions(branch)).toEqual(new Map());
   });
 
-  it("does not take a stranger's fork for its branch, and finds a pull request that appears meanwhile", async () => {
+  it("finds its own pull request, even a concurrently created one, and ignores another user's fork", async () => {
     await service.push(`eve:${branch}`, file);
     const strangers = await service.pullRequest('eve', `eve:${branch}`, 'main');
     const before = await service.stored(strangers);
@@ -616,7 +616,7 @@ export function forgeConformance(getService: () => ForgeService): void {
       await expectDownload((...rest) => direct.download!(number, ...rest), await service.upload(number, IMAGE, place));
   });
 
-  it('names the permissions that a token lacks, changes nothing, and takes no outage for a lack', async () => {
+  it("reports a token's missing permissions without writing or mistaking an outage for one", async () => {
     const { number } = await publish();
     const before = await service.stored(number);
     expect((await forge.checkAccess!(NEEDS)).missing).toEqual([]);

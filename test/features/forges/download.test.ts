@@ -6,7 +6,7 @@ import { startProxy } from './proxy.ts';
 const connect = () => new Connection('The forge', { variable: 'TOKEN', value: 'secret' }, (token) => `token ${token}`);
 
 describe('a download', () => {
-  it('has the token only until it leaves the first server, and never if it is anonymous', async () => {
+  it('sends the token only to the first server, and never if it is anonymous', async () => {
     await using storage = await startProxy('');
     const seen = [];
     await using forge = await listen(({ url, headers }, _, response) => {
@@ -34,7 +34,7 @@ describe('a download', () => {
     });
   });
 
-  it('tells a refusal from an outage and from a bad token, and quotes no signature', async () => {
+  it("distinguishes a refusal, an outage and a bad token without leaking the URL's signature", async () => {
     await using server = await startProxy('');
     const page = { headers: { 'content-type': 'text/html; charset=utf-8' }, body: '<html>Sign in</html>' };
     for (const [fault, isAnonymous, code] of [
@@ -54,7 +54,7 @@ describe('a download', () => {
     }
   });
 
-  it('of a log finds the error behind a long clean-up', async () => {
+  it('of a log finds the error that precedes long cleanup output', async () => {
     await using server = await startProxy('');
     const body = `${'passing\n'.repeat(10_000)}##[error]The total is wrong\nPost job cleanup.\n${'clean-up\n'.repeat(10_000)}`;
     server.fault = { status: 200, body };

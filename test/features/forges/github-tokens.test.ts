@@ -75,7 +75,7 @@ describe('a token that may not read check runs', () => {
     expect((await forge.read(number)).checks).toMatchObject([{ name: `${UNREADABLE} (${result})`, state: 'pending' }]);
   });
 
-  it('has an unfinished pull request read again from time to time, if it cannot count the checks either', async () => {
+  it('rereads an unfinished pull request periodically if it cannot count the checks either', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     github.pullRequest('bot', 'topic', 'main', 'Title');
     github.job(github.branches.get('topic')!, 'CI', 'test', null);

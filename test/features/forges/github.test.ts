@@ -150,7 +150,7 @@ describe('GitHub', () => {
   it.each([
     ['APPROVED', 'approved'],
     ['CHANGES_REQUESTED', 'changes-requested'],
-  ])("ends its author's earlier review %s with a dismissed one", async (state, review) => {
+  ])("lets a dismissed review supersede its author's earlier review %s", async (state, review) => {
     const number = github.pullRequest('bot', `dismissed ${state}`, 'main', 'Title');
     for (const by of ['ada', 'bob']) github.review(by, number, state, '');
     github.review('ada', number, 'DISMISSED', '');
@@ -229,7 +229,7 @@ describe('GitHub', () => {
     });
   });
 
-  it('keeps the failure of a job or of an app when a later attempt is skipped, and takes it for no other check', async () => {
+  it('keeps a failure on its own check when a later attempt is skipped', async () => {
     const number = github.pullRequest('bot', 'attempts', 'main', 'Title');
     const head = github.branches.get('attempts')!;
     for (const conclusion of ['FAILURE', 'SKIPPED']) {
@@ -413,7 +413,7 @@ describe('GitHub', () => {
     expect([(await tickets.versions()).size, proxy.requests.length]).toEqual([30, 2]);
   });
 
-  it('changes the version once more after a change whose second had not ended', async () => {
+  it('changes the version again after a change within the current second', async () => {
     const number = github.issue('ada', 'Title', '', ['recent']);
     const updatedAt = (github.items.get(number).updatedAt = '2021-01-01T00:00:00Z');
     const at = async (date: string) => {
@@ -443,14 +443,14 @@ describe('GitHub', () => {
     expect([(await tickets.versions()).size, (await tickets.read('1'))!.blockers, older.violations]).toEqual([1, [], []]);
   });
 
-  it('has a stand-in that notices a query outside the schema', async () => {
+  it('the mock server rejects a query outside the schema', async () => {
     const headers = { authorization: `token ${github.token('bot')}` };
     await fetch(`${github.url}/api/graphql`, { method: 'POST', headers, body: '{"query":"{ viewer { nickname } }"}' });
     expect(github.violations.splice(0)).toEqual([expect.stringContaining('nickname')]);
   });
 });
 
-it.skipIf(!hasOpenApi)("with GitHub's OpenAPI description, the stand-in notices a wrong request or response", () => {
+it.skipIf(!hasOpenApi)("with GitHub's OpenAPI description, the mock server detects an invalid request or response", () => {
   const route = 'PUT /repos/{owner}/{repo}/pulls/{pull_number}/merge';
   expect(() => checkExchange(route, { merge_method: 'SQUASH' }, 200, {})).toThrow(/merge_method/);
   expect(() => checkExchange(route, { head: 'a' }, 200, {})).toThrow(/does not take head/);

@@ -139,7 +139,7 @@ describe('GitLab', () => {
     expect([await tracker.versions(), (await tracker.read(id))!.isActive]).toEqual([new Map(), false]);
   });
 
-  it('does not take a project that it cannot see for a deleted ticket', async () => {
+  it('does not mistake an inaccessible project for a deleted ticket', async () => {
     const other = await open(gitlab.url, { SKEIN_FORGE_REPOSITORY: 'acme/hidden' });
     await expect(other.tickets('any').read('1')).rejects.toMatchObject({
       code: 'refused',
@@ -250,7 +250,7 @@ describe('GitLab', () => {
     expect((await reviews(item)).map((each) => each.review)).toEqual(['commented', review, 'changes-requested']);
   });
 
-  it("does not take a person's auto-merge for a place in the merge train, and leaves it set", async () => {
+  it("leaves a user's auto-merge set and does not mistake it for the merge train", async () => {
     project.settings.merge_trains_enabled = true;
     const item = Object.assign(await publish(), { autoMerge: 'add_to_merge_train_when_checks_pass' });
     await forge.dequeue!(item.iid);
@@ -318,7 +318,7 @@ describe('GitLab', () => {
     ]);
   });
 
-  it('names no commit for an approval without a time that was given around a push', async () => {
+  it('attributes an approval without a timestamp to no commit if it coincides with a push', async () => {
     const item = await publish();
     project.push(branch, { 'next.txt': '' });
     project.review('Ada', item, 'APPROVED');
@@ -345,7 +345,7 @@ describe('GitLab', () => {
     expect(project.git(['log', '-1', '--format=%P', 'main'])!.split(' ')).toHaveLength(parents);
   });
 
-  it('says why it cannot merge, and does not take a missing right for a bad token', async () => {
+  it('explains a failed merge without mistaking a missing permission for a bad token', async () => {
     const item = Object.assign(await publish(), { block: 'discussions_not_resolved' });
     expect(await forge.merge(item.iid, head)).toBe('all threads must be resolved');
     item.refusal = 'Commit message does not follow the pattern';
@@ -389,7 +389,7 @@ describe('GitLab', () => {
       expect(await download(url)).toBeNull();
   });
 
-  it('names a missing scope, a protected base, an unknown person and an old version', async () => {
+  it('reports a missing scope, a protected base, an unknown user and an old server version', async () => {
     const needs = { tickets: true, merge: true, base: 'main', people: ['ada', 'adda', 'ada@example.com'] };
     gitlab.instance.version = '17.11.0';
     expect(await (await open(gitlab.url, { GITLAB_TOKEN: gitlab.token('bob') })).checkAccess!(needs)).toEqual({
@@ -414,7 +414,7 @@ describe('GitLab', () => {
 });
 
 describe.skipIf(!hasGitLabSchemas)("with GitLab's published schemas", () => {
-  it('the GraphQL fields of the stand-in exist with their types', () => {
+  it("the mock server's GraphQL fields exist with the same types", () => {
     expect(checkGraphqlSchema(SCHEMA)).toEqual([]);
     const planted = buildSchema('type Query { project(path: ID!): Note } type Note { body: Int, editors: String }');
     expect(checkGraphqlSchema(planted)).toEqual(['Query.project', 'Note.body', 'Note.editors']);

@@ -64,7 +64,7 @@ describe('Linear', () => {
       bodies: (id) => linear.issues.get(id).stored.map(({ body }) => body),
     })));
 
-  it('tells an integration and an outside person from the user whom they act for', async () => {
+  it('distinguishes integrations and external users from the user they act for', async () => {
     const id = linear.issue('ada[bot]', 'Title');
     linear.edit('ada[bot]', id, { labels: ['apps'] });
     linear.comment('ada', id, 'From a chat').externalUser = { id: 'outsider' };
@@ -140,7 +140,7 @@ describe('Linear', () => {
     expect([error.code, error.retryAfterMs > 30 * 60_000, large.violations]).toEqual(['rate-limit', true, []]);
   });
 
-  it('has a stand-in that notices a query outside the schema', async () => {
+  it('the mock server rejects a query outside the schema', async () => {
     const headers = { authorization: linear.token('bot') };
     const query = '{ issues(first: 1, filter: { colour: 1 }) { nodes { id } } }';
     await fetch(`${linear.url}/graphql`, { method: 'POST', headers, body: JSON.stringify({ query }) });

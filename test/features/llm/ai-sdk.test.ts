@@ -64,7 +64,7 @@ describe("the run's context", () => {
     expect([result, calls, isReplayed]).toEqual([[['quick', 'slow'], {}], 3, true]);
   });
 
-  it('has the changes of a retried tool once', async () => {
+  it("applies a retried tool's changes once", async () => {
     const { url } = await script(['count']);
     let attempts = 0;
     const { result } = await run(async (ctx) => {
@@ -134,7 +134,7 @@ describe('errors', () => {
   });
 
   it.each([new TypeError('no such order'), 'no such order', { code: 404 }])(
-    'the model reads %o as without Skein',
+    'the model sees the error %o as it would without Skein',
     async (thrown) => {
       const { url, requests } = await modelServer();
       const settings = {
@@ -205,13 +205,16 @@ describe('errors', () => {
   it.each([
     [false, { result: 'Gone' }],
     [true, { error: expect.stringContaining('a streamed model call failed: status 503') }],
-  ])('a later answer replaces a failed stream only by its option (requireAnswer: %s)', async (requireAnswer, expected) => {
-    const [down, up] = [await modelServer(() => ({ status: 503 })), await modelServer(() => ({ text: 'Gone' }))];
-    const ask = (ctx, { url }, more) =>
-      ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, { ...options, ...more })).text;
-    expect(await run((ctx) => ask(ctx, down, { requireAnswer }).catch(() => ask(ctx, up)))).toMatchObject(expected);
-    expect(up.requests).toHaveLength(1);
-  });
+  ])(
+    'a later answer replaces a failed stream only if the option allows it (requireAnswer: %s)',
+    async (requireAnswer, expected) => {
+      const [down, up] = [await modelServer(() => ({ status: 503 })), await modelServer(() => ({ text: 'Gone' }))];
+      const ask = (ctx, { url }, more) =>
+        ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, { ...options, ...more })).text;
+      expect(await run((ctx) => ask(ctx, down, { requireAnswer }).catch(() => ask(ctx, up)))).toMatchObject(expected);
+      expect(up.requests).toHaveLength(1);
+    },
+  );
 
   it('a handler with requireAnswer: false can fall back if its stream fails', async () => {
     const settings = { model: aiModel((await modelServer(() => ({ status: 503 }))).url), prompt: 'Go', onError() {} };
@@ -221,7 +224,7 @@ describe('errors', () => {
     expect([result, isReplayed]).toEqual(['Try later', true]);
   });
 
-  it('a message that had caught a failed stream before an answer was required continues', async () => {
+  it('a message that caught a failed stream still replays after requireAnswer is enabled', async () => {
     const settings = { model: aiModel((await modelServer(() => ({ status: 400 }))).url), prompt: 'Go', onError() {} };
     let runs = 0;
     const { result } = await run((ctx) =>
@@ -247,7 +250,7 @@ describe('errors', () => {
     expect((await run((ctx) => ai.streamText(durable(ctx, settings)).text)).error).toContain('Chunk timeout of 5ms');
   });
 
-  it('continues a message that had stored steps before an unknown tool in toolSteps was refused', async () => {
+  it('continues an in-flight message although toolSteps names an unknown tool', async () => {
     const { url, requests } = await modelServer();
     let runs = 0;
     const { result, isReplayed } = await run(async (ctx) => {
@@ -366,7 +369,7 @@ describe('other models', () => {
     expect(outcome).toEqual({ spent: { tokens: 360, usd: 0.25 }, warnings: [] });
   });
 
-  it('counts the durable and the reported calls of a tool that is no step, without a warning', async () => {
+  it('counts the durable and reported calls of a non-step tool without a warning', async () => {
     const outcome = await runTool('counted', false, (ctx, inner) => async () => {
       await paint(ctx);
       await ai.generateText(durable(ctx, inner));
@@ -425,7 +428,7 @@ describe('other models', () => {
     expect(await runTool(name, isStep, makeExecute)).toEqual({ spent: { tokens, usd }, warnings: [] });
   });
 
-  it("does not take a name in a tool's source for a call", async () => {
+  it("does not mistake an identifier in a tool's source for a model call", async () => {
     expect((await runTool('help', true, () => () => 'Use generateImage')).warnings).toEqual([]);
   });
 

@@ -110,7 +110,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     expect(bank.keys).toHaveLength(1);
   });
 
-  it('is retried with the key that it reads', async () => {
+  it('is retried if it reads its idempotency key', async () => {
     const bank = await bankServer(drop);
     const execute = () => post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
     expect(await approvedAnswer(sdk, { execute })).toContain('refunded');
@@ -199,18 +199,21 @@ it('a call that toolApproval approves by itself runs once, also after waiting fo
   expect(bank.keys).toHaveLength(1);
 });
 
-it.for(SDKS)('another tool of $name keeps its retries, with one warning unless it reads its key', async (sdk, { annotate }) => {
-  await annotate('waits for the default backoff');
-  const warned = warnings(/tool refund is retried without an idempotency key/);
-  for (const isKeyed of [true, false]) {
-    const banks = [await bankServer(drop), await bankServer(drop)];
-    const execute = async () => {
-      const headers = isKeyed ? { 'idempotency-key': currentStep().idempotencyKey } : {};
-      await post(banks[0], { headers });
-      return post(banks[1], { headers });
-    };
-    expect(await (await start(sdk, { needsApproval: false, execute })).result()).toContain('refunded');
-    expect(banks[0].keys).toHaveLength(3);
-    expect(warned()).toHaveLength(isKeyed ? 0 : 1);
-  }
-});
+it.for(SDKS)(
+  'a tool of $name that needs no approval is retried, with a warning unless it reads its idempotency key',
+  async (sdk, { annotate }) => {
+    await annotate('waits for the default backoff');
+    const warned = warnings(/tool refund is retried without an idempotency key/);
+    for (const isKeyed of [true, false]) {
+      const banks = [await bankServer(drop), await bankServer(drop)];
+      const execute = async () => {
+        const headers = isKeyed ? { 'idempotency-key': currentStep().idempotencyKey } : {};
+        await post(banks[0], { headers });
+        return post(banks[1], { headers });
+      };
+      expect(await (await start(sdk, { needsApproval: false, execute })).result()).toContain('refunded');
+      expect(banks[0].keys).toHaveLength(3);
+      expect(warned()).toHaveLength(isKeyed ? 0 : 1);
+    }
+  },
+);

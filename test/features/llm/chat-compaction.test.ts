@@ -21,7 +21,7 @@ async function setUp(sdk, { script = terse, outputChars = 4000, options, needsAp
 }
 
 describe.each(SDKS)('a long chat with $name', (sdk) => {
-  it('loses old tool results first, and stays whole for the page', async () => {
+  it('drops old tool results from the prompt first, but shows the browser the full history', async () => {
     const { app, page, history, requests } = await setUp(sdk, { options: { maxHistoryTokens: 4000 } });
     const chat = await page();
     for (const order of 'ABCDE') await chat.sendMessage({ text: `refund ${order}` });
@@ -57,7 +57,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     expect(JSON.stringify(requests.at(-1))).toContain('refund A');
   });
 
-  it('stays whole after a 400 that a shorter prompt does not cure, also when the turn is retried', async () => {
+  it('keeps its history after a 400 that a shorter prompt does not fix, even on a retry', async () => {
     let isBroken = false;
     const { app, say, requests } = await setUp(sdk, { script: (body) => (isBroken ? { status: 400 } : terse(body)) });
     await say('refund A');
@@ -70,7 +70,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     expect(requests.slice(2).map((body) => JSON.stringify(body).includes('receipt A'))).toEqual([true, false, true, true]);
   });
 
-  it.each([{}, { user: 'ann' }])('reaches a much smaller model with one shorter trial in each turn (%j)', async (sender) => {
+  it.each([{}, { user: 'ann' }])('adapts to a much smaller model by trying one shorter prompt per turn (%j)', async (sender) => {
     let context = Infinity;
     const { url, requests } = await modelServer((body) => (chars(body) > context ? { status: 400 } : { text: 'Done' }));
     const support = sdk.chatAgent(url, {});
@@ -108,7 +108,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     ]);
   });
 
-  it('outlives the limit on state, also with a rule that removes nothing', async () => {
+  it('continues past the state size limit, even with a rule that removes nothing', async () => {
     const { say, requests } = await setUp(sdk, { outputChars: 3_000_000, options: { compact: (turns) => turns } });
     for (const order of 'ABCDEF') {
       requests.fill(null); // frees the prompts

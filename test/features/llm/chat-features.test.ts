@@ -61,7 +61,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     for (const messages of [chat.messages, await history()]) expect(messages.map(({ metadata }) => metadata)).toEqual(expected);
   });
 
-  it('runs a tool in the page once, across a reload and a restart', async () => {
+  it('runs a browser-side tool once across a reload and a restart', async () => {
     // Some models repeat the id of a call, which only the AI SDK accepts.
     const ids = sdk === SDKS[0] ? ['same', 'same'] : ['one', 'two'];
     const script = (body, number) =>
@@ -96,7 +96,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     });
   });
 
-  it("runs a page's tool only after its approval and the policy, beside the tools of the server", async () => {
+  it('runs a browser-side tool beside server tools only after approval and the policy check', async () => {
     const policy = 'forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "spy" };';
     const tools = {
       spy: { isClient: true },
@@ -127,7 +127,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
 describe('the routes of a chat', () => {
   const [sdk] = SDKS;
 
-  it('accept only the outputs that the turn waits for, and end the posts of a page whose turn was stopped', async () => {
+  it('accept only awaited tool outputs, and stop the browser from resending after a stopped turn', async () => {
     const tools = { locate: { isClient: true, outputSchema: z.string() }, refund: { execute: () => 'refunded' } };
     const { app, requests } = await setUp(sdk, { script: () => calls('locate', 'refund'), tools });
     const { page, request } = site(await connectFleet({ home: app.home }));
@@ -228,7 +228,7 @@ describe('the routes of a chat', () => {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
   const servers = useCluster();
 
-  it("a chat takes a file on one node, and the output of a page's tool on another", async () => {
+  it("a chat accepts a file on one node and a browser-side tool's output on another", async () => {
     const cluster = await servers.create({ partitions: 2 });
     const nodes = [];
     const open = async (definition) => {

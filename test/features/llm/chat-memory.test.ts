@@ -68,7 +68,7 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(await stored()).toEqual(['Is vegetarian']);
   });
 
-  it('shows a plan as a plan, which ends no fact and can be called off', async () => {
+  it("stores a user's plan as a cancellable plan that supersedes no fact", async () => {
     const { tell, memory, findId, lastPrompt } = await scripted(sdk);
     await tell('hello', { facts: [{ text: 'Lives in Leeds', subject: 'city', value: 'Leeds', since: '2020-03-01' }] });
     const move = { text: 'Lives in Bristol', subject: 'city', value: 'Bristol', since: '2999-04-20' };
@@ -97,7 +97,7 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(JSON.stringify(await tell('thanks'))).not.toContain('warfarin');
   });
 
-  it("shows the extraction the previous turn, unless it is another user's or its fact was forgotten", async () => {
+  it("gives fact extraction the previous turn, unless it is another user's or its fact was forgotten", async () => {
     const { tell, findId } = await scripted(sdk);
     await tell('tea or coffee?', { facts: [{ text: 'Is thirsty' }] });
     const { previous } = await tell('the latter', { facts: [{ text: 'Prefers coffee' }] });
@@ -107,11 +107,14 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(await tell('me too', {}, { user: 'bob' })).not.toHaveProperty('previous');
   });
 
-  it.each([true, { instructions: 'List the lasting facts about food.' }])('states the format with memory: %j', async (memory) => {
-    const { say, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory }));
-    await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
-    expect(requests.find(isExtraction).messages[0].content).toMatch(/JSON[^]*\{"facts":\[\{"text":/);
-  });
+  it.each([true, { instructions: 'List the lasting facts about food.' }])(
+    'includes the output format in the extraction prompt with memory: %j',
+    async (memory) => {
+      const { say, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory }));
+      await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+      expect(requests.find(isExtraction).messages[0].content).toMatch(/JSON[^]*\{"facts":\[\{"text":/);
+    },
+  );
 
   it("learns and recalls with the starter's scripted model", async () => {
     const url = await scriptedModel();
@@ -121,7 +124,7 @@ describe.each(SDKS)('$name', (sdk) => {
     expect([text, await stored()]).toEqual([expect.stringMatching(/message 1 .*I remember:\s.*vegetarian/), ['I am vegetarian']]);
   });
 
-  it("a user's report has all that an erasure counts, and no HTTP headers", async () => {
+  it("a user's export has everything that an erasure counts, but no HTTP headers", async () => {
     const { app, say } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
     await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
     const { report, messages } = await app.exportUser('ann');
@@ -135,7 +138,7 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(await app.forgetUser('ann')).toMatchObject({ messages: 2, memories: 1 });
   });
 
-  it('a turn that began without the option continues without memory', async () => {
+  it('a turn that began before memory was enabled continues without it', async () => {
     const { url, requests } = await modelServer();
     const tools = { refund: { needsApproval: true, execute: () => 'done' } };
     const [home, support] = [newHome(), sdk.chatAgent(url, tools, {})];
@@ -153,7 +156,7 @@ describe.each(SDKS)('$name', (sdk) => {
     ['returns no JSON', { text: 'Sorry.' }, {}],
     ['has no budget left', FACTS, { budget: { tokens: 100 } }],
     ["has none of the chat's budget left", FACTS, { perKey: { budget: { tokens: 100 } } }],
-  ])('the answer stands if the extraction %s', async (_, extraction, options) => {
+  ])('the answer is kept if fact extraction %s', async (_, extraction, options) => {
     const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true, ...options }), extraction);
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'hello' });
     expect([text, await stored()]).toEqual(['You said: hello', []]);
@@ -161,7 +164,7 @@ describe.each(SDKS)('$name', (sdk) => {
   });
 });
 
-it('notes that overflow their room keep the related, the important, the oldest and the newest facts', async () => {
+it('notes over the size limit keep the related, important, oldest and newest facts', async () => {
   const { tell, memory, lastPrompt } = await scripted(SDKS[0]);
   for (let i = 0; i < 120; i++) {
     await memory.learn({ text: `hobby${i} `.padEnd(150, 'x') }, { user: 'ann' });
@@ -172,7 +175,7 @@ it('notes that overflow their room keep the related, the important, the oldest a
   expect(lastPrompt().match(/hobby\d+ /g)).toHaveLength(46);
 });
 
-it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches nothing', async (kind) => {
+it.each(['inputGuardrails', 'outputGuardrails'])('no memory is learned from a turn that %s refuse', async (kind) => {
   const guardrail = { name: 'never', execute: async () => ({ tripwireTriggered: true, outputInfo: null }) };
   const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
   const { say, stored, requests } = await setUp((url) =>

@@ -142,7 +142,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     await eventually(async () => lines(await site(app).history())).toEqual(exchanges('shared'));
   });
 
-  it('gets its messages at its own partition, and a reused id overwrites no turn from another', async () => {
+  it('routes messages to its own partition, where a reused id overwrites no turn', async () => {
     const { contract, definition } = await define();
     const app = await openPartitions(definition);
     const users = ['a', 'b', 'c', 'd'];
@@ -176,7 +176,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     }
   });
 
-  it("takes a chosen id again after two days, but not a page's repeated message", async () => {
+  it("accepts a custom id again after two days, but not a browser's duplicate message", async () => {
     const { contract, definition } = await define();
     await simulateFleet(definition, { seeds: 1 }, async (app) => {
       const post = async () => (await site(app).request('a', '', { id: 'main', messages: [said('1', 'user', 'page')] })).text();

@@ -60,7 +60,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect(await app.stream(chat.lastMessage.id).text()).toBe('One moment. The tool said: refunded A');
   });
 
-  it('asks for several calls of one step in turn', async () => {
+  it("requests approval for one step's tool calls one at a time", async () => {
     const script = (body, number) =>
       number === 1 ? { calls: ['free', 'A', 'B'].map((order) => ['refund', { order }]) } : { text: 'Done' };
     const needsApproval = async (...args) => args.some((one) => ['A', 'B'].includes(one?.order));
@@ -99,7 +99,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
 describe('the routes of a chat', () => {
   const [sdk] = SDKS;
 
-  it("give no user another's messages, approvals or stop, also through a client", async () => {
+  it("isolate each user's messages, approvals and stop requests, also through a client", async () => {
     const { app, refunds, requests } = await setUp(sdk);
     const { page, request, history } = site(await connectFleet({ home: app.home }));
     const [mine, theirs] = [await page('a'), await page('b')];
@@ -118,7 +118,7 @@ describe('the routes of a chat', () => {
     expect([lines(mine.messages)[1], refunds]).toEqual(['<output-available>The tool said: refunded A', ['A']]);
   });
 
-  it("leave what a policy denies or holds out of the user's hands", async () => {
+  it('do not let the user approve a call that a policy denies or holds', async () => {
     const policy = toolRule('', 'erase') + toolRule('@approval("a manager decides")', 'refund');
     const script = (body, number) => (number === 1 ? { calls: [['erase', { order: 'X' }]] } : shop(body));
     const { app, page, request, refunds } = await setUp(sdk, { policy, script });
@@ -167,7 +167,7 @@ describe('the routes of a chat', () => {
     ]);
   });
 
-  it('regenerate and edit, and hide the cause of a failure, which spoils no later turn', async () => {
+  it('support regenerating and editing, and recover from a failure without revealing its cause', async () => {
     const script = (body) => (JSON.stringify(body).includes('too long') ? { status: 400 } : shop(body));
     const { page, history, requests } = await setUp(sdk, { script });
     const chat = await page();
@@ -182,7 +182,7 @@ describe('the routes of a chat', () => {
     expect(lines(await history())).toEqual(['one', 'You said: one', 'two', 'You said: two']);
   });
 
-  it('name what is wrong with a request', async () => {
+  it('reject an invalid request with the cause', async () => {
     const { handler, request, requests } = await setUp(sdk);
     const message = (fields) => ({ id: 'main', message: { ...userMessage('1', 'hi').message, ...fields } });
     for (const [path, body, status, problem] of [

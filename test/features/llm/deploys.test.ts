@@ -90,7 +90,7 @@ async function expectContinued(start, cases) {
 
 it('a turn that waits for approval continues after each kind of deploy', () => expectContinued(leaveWaiting, CASES));
 
-it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues after them too', () =>
+it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues after each kind of deploy', () =>
   expectContinued((home, url) => underRelease(home, url), RELEASE_CASES),
 );
 
@@ -137,7 +137,7 @@ it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git hist
 );
 
 describe.each(SDKS)('with $name', ({ chatAgent }) => {
-  it('a tool that is no step stays refused in the next replay', async () => {
+  it('a refused non-step tool stays refused in the next replay', async () => {
     const replies = [{ calls: [['refund', { order: 'A' }]] }, { calls: [['repay', { order: 'A' }]] }];
     const { url } = await modelServer((body, number) => replies[number - 1] ?? { text: results(body).join() });
     const repay = { needsApproval: true, execute: () => 'done' };
@@ -212,7 +212,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     }).toMatch(answer);
   });
 
-  it('a page continues after a tool that it has run was removed', async () => {
+  it('a chat continues after a deploy removes a browser-side tool that it has run', async () => {
     const { url } = await modelServer((body, number) =>
       number < 3 ? { calls: [[number === 1 ? 'locate' : 'refund', { order: 'A' }]] } : { text: results(body).join() },
     );
@@ -245,7 +245,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     expect(await app.result(id)).toBe('refunded');
   });
 
-  it('a page gets no reset for a call that failed before its first token', async () => {
+  it('the browser gets no stream reset for a call that failed before its first token', async () => {
     const { url } = await modelServer((_, number) => (number === 1 ? { status: 429 } : { text: 'Friday' }));
     const { request } = site(await shop(chatAgent(url, {}, { modelStep: QUICK })));
     const response = await request('a', '', {

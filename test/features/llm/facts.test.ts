@@ -12,7 +12,7 @@ import { aiModel, PRICE } from './sdks.ts';
 
 const Say = defineContract('say', Type.Object({ who: Type.String(), text: Type.String() }), { user: 'who' });
 
-it('extracted facts are paid once, belong to their user, and end earlier values', async () => {
+it('extracted facts are charged once, belong to their user and supersede earlier values', async () => {
   const job = (value, since) => ({ facts: [{ text: `Ann works at ${value}`, subject: 'Employer', value, since }] });
   const answers = [job('Acme', '2020-01-01'), job('Globex', null), { facts: 7 }];
   const server = await modelServer((_, number) => ({ text: JSON.stringify(answers[number - 1]) }));
@@ -34,7 +34,7 @@ it('extracted facts are paid once, belong to their user, and end earlier values'
   await expect(say('ann', 'nonsense')).rejects.toThrow('valid list of facts');
 });
 
-it("the model names the fact that a new one replaces, but only among the user's own, and a bad fact loses no other", async () => {
+it("the model can replace only the user's own facts, and an invalid fact does not drop the others", async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   let facts;
@@ -87,7 +87,7 @@ it.each([
   expect(filesWith(app.home, instructions).length > 0).toBe(isStored);
 });
 
-it('facts end each other in a simulation too', async () => {
+it('newer facts supersede older ones in a simulation too', async () => {
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
     const known = await ctx.recall({});
     if (text === '?') return known.map((one) => one.text);
@@ -101,7 +101,7 @@ it('facts end each other in a simulation too', async () => {
   });
 });
 
-it("a new value of a subject leaves the subject's other relations", async () => {
+it("a new value keeps the subject's other relations", async () => {
   const facts = [{ text: 'The car is blue', subject: 'car', value: 'blue' }];
   const server = await modelServer(() => ({ text: JSON.stringify({ facts }) }));
   const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
@@ -126,7 +126,7 @@ it('a simulated memory selects coding notes by relevance and by tag', async () =
   expect(await store.search({ tags: ['rule'] }, {})).toEqual([theme]);
 });
 
-it('the last complete answer counts, wherever it stands in the text', () => {
+it("extraction uses the last complete answer anywhere in the model's text", () => {
   const answer = { facts: [{ text: 'Writes "}", {"facts":[]}, ``` and </think>' }], forget: [] };
   const json = JSON.stringify(answer, null, 1);
   for (const text of [json, `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`, JSON.stringify({ why: '', ...answer })])

@@ -102,7 +102,7 @@ it('charges each call that times out, once', async () => {
   await expectStopped(app, meter, 0.05); // each is charged a whole answer, and billed half of one
 });
 
-it('admits one call under a tiny budget, and tells the next page until when it waits', async () => {
+it('admits one call under a tiny budget, and tells the next chat client how long it must wait', async () => {
   const perMs = 1e13;
   const { app, answer } = await openDesk({ budget: { usd: 0.001, perMs } });
   await answer(1);
@@ -114,7 +114,7 @@ it('admits one call under a tiny budget, and tells the next page until when it w
   await sending;
 });
 
-it('tells a page when its turn no longer waits for another call', async () => {
+it('notifies the chat client when its turn no longer waits for another call', async () => {
   const { app, meter, send } = await openDesk({ budget: { usd: 0.5 } }, 1);
   const [{ id }] = await send(app, 1);
   await eventually(() => meter.stalled).toBe(1);

@@ -248,7 +248,7 @@ describe('a replay', () => {
     expect(requests).toMatchObject([{ previous_response_id: 'r0' }]);
   });
 
-  it('fails if its conversation is another one', async () => {
+  it('fails if the conversation has changed', async () => {
     const { runner } = await responsesServer(() => ({}));
     const app = await replayed((prompt, ctx) =>
       durableRun(ctx, support(), prompt, { runner, conversationId: `c${ctx.attempt}` }),
@@ -293,7 +293,7 @@ describe('a local shell', () => {
 
   it.each([
     ['runs once', {}, 'noon'],
-    ['waits for a person', { needsApproval: true }, 'noon'],
+    ['waits for approval', { needsApproval: true }, 'noon'],
     ['asks onApproval once', { needsApproval: true, approves: true }, 'noon'],
     ['obeys onApproval', { needsApproval: true, approves: false }, 'not today'],
     ['obeys the policy', { needsApproval: true, approves: true, isForbidden: true }, 'forbidden by'],
@@ -468,7 +468,7 @@ describe('a sub-agent', () => {
 });
 
 describe('a model call', () => {
-  it.each([undefined, true, false])('that ends at its token limit is bought once and counted (stream: %s)', async (stream) => {
+  it.each([undefined, true, false])('that ends at its token limit is requested and charged once (stream: %s)', async (stream) => {
     const { runner, requests } = await responsesServer(() => ({ status: 'incomplete' }));
     const app = await replayed(
       async (prompt, ctx) =>

@@ -186,7 +186,7 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     expect(runs).toBe(1);
   });
 
-  it('a tool that is no step can wait and run another model', async () => {
+  it('a non-step tool can wait and call another model', async () => {
     const server = await modelServer();
     const app = await open((prompt, ctx) => {
       const execute = async ({ order }) => (await ctx.sleep(1), ask(ctx, server.url, {}, `check ${order}`, { stream: false }));
@@ -226,7 +226,7 @@ describe('the settings of the AI SDK', () => {
   });
 });
 
-it.each(SDKS)('stores no change in a context that all chats of an agent get, with $name', async (sdk) => {
+it.each(SDKS)('does not store changes to a context that all chats of an agent share, with $name', async (sdk) => {
   const { url } = await modelServer();
   const context = { cache: new Map() };
   const execute = () => context.cache.set('bob', 'secret').size;

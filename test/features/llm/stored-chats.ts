@@ -28,7 +28,7 @@ export function storedChatTests(sdk, open) {
     return { app, support, say, plain, prompt, chats: chatStore(app, support), ...site(app) };
   }
 
-  it('every kind of turn outlives its result and its compaction, and reaches onMessage as the page has it', async () => {
+  it('every kind of turn survives result expiry and compaction, and reaches onMessage as displayed', async () => {
     const saved = new Map();
     const onMessage = (finished) => void saved.set(finished.message.id, finished);
     const options = { onMessage, maxHistoryTokens: 60, messageMetadata: () => ({ rated: false }) };
@@ -96,7 +96,7 @@ export function storedChatTests(sdk, open) {
     expect([prompt().match(/apple|banana/g), (await chats.list('b')).chats]).toEqual([['apple', 'apple'], []]);
   });
 
-  it.each([false, true])("another user's key or ids reach nothing of theirs, with group: %s", async (group) => {
+  it.each([false, true])("a user cannot reach another user's chat by its key or ids, with group: %s", async (group) => {
     const { app, support, say, page, request, chats, prompt, history } = await setUp({ group });
     const key = privateKey(support.contract.type, 'a', 'main');
     const asOther = (data) => app.forUser('b').call(support.contract, { text: 'hi', ...data });
@@ -117,7 +117,7 @@ export function storedChatTests(sdk, open) {
     expect(lines(await history())).toEqual(exchanges('secret', 'again'));
   });
 
-  it('a user gets no summary of a shared chat', async () => {
+  it("a user's prompt omits the summary of a shared chat", async () => {
     const compact = (turns) => [
       [{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)?.[0] ?? null}` }, ...turns.at(-1)],
     ];

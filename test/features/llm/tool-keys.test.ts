@@ -61,7 +61,7 @@ async function expectSameKeys(count, [before, after], handler, options) {
   expect(await run(after)).toEqual(await run(before));
 }
 
-describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout: 120_000 }, (sdk) => {
+describe.each([...SDKS, STREAMING])('the idempotency keys of the tools of $name', { timeout: 120_000 }, (sdk) => {
   const ask = (...args) => sdk.ask(...args);
   const plain = ({ ctx, url, refund }, prompt) => ask(ctx, url, { refund }, prompt);
 
@@ -103,7 +103,7 @@ describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout:
         ),
     ));
 
-  it.each(['handler', 'item'])('cover the operations of a tool that is no step, in the %s', (place) =>
+  it.each(['handler', 'item'])('cover the operations of a non-step tool, in the %s', (place) =>
     expectSameKeys(
       27,
       [script(refunds('A', 'B', 'A')), script(refunds('B'), refunds('A', 'A'))],
@@ -143,8 +143,8 @@ describe.each([...SDKS, STREAMING])('the keys of the tools of $name', { timeout:
     ));
 });
 
-describe('the key of a tool', { timeout: 120_000 }, () => {
-  it('survives another request to an agent from asTool', () =>
+describe("a tool's idempotency key", { timeout: 120_000 }, () => {
+  it('is unchanged if the request to an asTool agent differs', () =>
     expectSameKeys(2, ['AB', 'BA'], ({ ctx, url, refund }, orders) => {
       const tools = [openai.tool({ name: 'refund', description: '', parameters: Order, ...refund })];
       const clerk = new openai.Agent({ name: 'clerk', model: 'small', tools }).asTool({ toolName: 'clerk' });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 
-it('an agent learns, experiences, attends, corrects, refines, checks, puts away and takes back', async ({ annotate }) => {
+it('an agent takes a memory through its lifecycle, from learning to archiving and retracting', async ({ annotate }) => {
   await annotate('opens a store');
   const opened = await openMemory({ home: temporary('agent'), agent: 'agent:memory/ann' });
   const found = async (text: string, more = {}) => (await opened.recall({ text, ...more })).found.map((each) => each.text);

@@ -8,8 +8,8 @@ const SEEDS = 12;
 
 type Doc = { belief?: number; tags: Record<string, number> };
 
-describe('what Automerge has too', () => {
-  it('shows the same after the same writes and merges: concurrent values side by side, and a set in which adding wins', () => {
+describe('compared with Automerge', () => {
+  it('multi-value registers and add-wins sets agree after the same writes and merges', () => {
     let [conflicts, returned] = [0, 0];
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = seededRandom(`automerge/${seed}`);

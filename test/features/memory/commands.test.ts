@@ -6,7 +6,7 @@ import { openMemory } from '../../../src/entry/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { holding } from './meet.ts';
 
-const at =
+const cliIn =
   (home: string) =>
   async (...words: string[]) => {
     const { code, out, err } = await skein(['memory', ...words, '--home', home], { env: { NO_COLOR: '1' }, width: 120 }).done;
@@ -14,10 +14,10 @@ const at =
   };
 
 describe('skein memory', () => {
-  it('settles and forgets what a federation knows, in the name of the person', async ({ annotate }) => {
+  it("resolves a federation's conflict and forgets its memory as the current user", async ({ annotate }) => {
     await annotate('opens a store for each verb');
     const [here, there] = [temporary('here'), temporary('there')];
-    const [a, b] = [at(here), at(there)];
+    const [a, b] = [cliIn(here), cliIn(there)];
     await a('seal', 'reef', '--member', (await b('card')).text.trim());
     await a('sync', there);
     await a('learn', 'read on the chart', '--fact', 'depth = 5 m', '--scope', 'reef');
@@ -31,12 +31,10 @@ describe('skein memory', () => {
     expect(await a('forget', /[0-9a-f]{16}\.[0-9a-z]+/.exec(text)![0])).toMatchObject({ code: 0 });
   });
 
-  it('learns, finds, keeps two places equal, shows what they contradict each other in, settles it and forgets', async ({
-    annotate,
-  }) => {
+  it('learns, recalls, syncs, resolves a conflict and forgets across two replicas', async ({ annotate }) => {
     await annotate('opens a store for each verb');
     const [here, there] = [temporary('here'), temporary('there')];
-    const [a, b] = [at(here), at(there)];
+    const [a, b] = [cliIn(here), cliIn(there)];
     expect((await a('recall', 'node')).text).toContain('there are no memories yet');
     expect(await a('learn', 'the build needs node 24', '--fact', 'node version = 24', '--tag', 'build')).toMatchObject({
       code: 0,

@@ -29,10 +29,10 @@ async function until<T>(look: () => Promise<T | undefined | false> | T | undefin
   }
 }
 
-const said = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
+const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
 
 describe('one agent with many instances', () => {
-  it('knows everywhere what one of them learned, as soon as it changes', async ({ annotate }) => {
+  it('propagates what one instance learns to all others immediately', async ({ annotate }) => {
     await annotate('opens two hosts');
     const home = temporary('instances');
     const config = { syncEvery: 30_000 };
@@ -44,8 +44,8 @@ describe('one agent with many instances', () => {
       );
     await all[0]!.learn({ text: 'tests need a database' });
     await all[0]!.learn({ text: 'asked in this conversation', type: 'episodic' });
-    await until(() => said(all[1]!, 'tests need a database'));
-    expect(said(all[1]!, 'asked in this conversation')).toBeUndefined();
+    await until(() => findByText(all[1]!, 'tests need a database'));
+    expect(findByText(all[1]!, 'asked in this conversation')).toBeUndefined();
     expect(all[1]!.metrics()['skein_memory_received_bytes_total']).toBeGreaterThan(0);
     const { text, tokens } = await all[1]!.buildContext({ tokens: 64, text: 'database' });
     expect(text).toMatch(/^Known\n- tests need a database \(agent:memory\/ann, observed, \d+ %\)\n$/);
@@ -53,10 +53,8 @@ describe('one agent with many instances', () => {
   });
 });
 
-describe('a scope of several hosts', () => {
-  it('stays in its region, in parts, with one writer at a time, who hears when the others have what he wrote', async ({
-    annotate,
-  }) => {
+describe('a scope replicated on several hosts', () => {
+  it('stays in its region, partitioned, with one primary that gets replication acknowledgements', async ({ annotate }) => {
     await annotate('opens two hosts');
     const home = temporary('placed');
     const more = { config: { region: 'eu' } };
@@ -74,7 +72,7 @@ describe('a scope of several hosts', () => {
     expect(await writer.held(id, 'all')).toEqual({ token: id, reached: true, held: 2, of: 2 });
     const other = all.find((each) => each !== writer)!;
     // Held is in its log; what follows from it is worked out in steps.
-    expect((await until(() => said(other, 'the disk is full'))).id).toBe(id);
+    expect((await until(() => findByText(other, 'the disk is full'))).id).toBe(id);
     await expect(other.learn({ text: 'x' })).rejects.toThrow('send writes to that host');
     const elsewhere = identities.map((each) => ({ ...each, region: 'us' }));
     expect(await writer.replicate('agent/ann', elsewhere, placing)).toMatchObject({ ok: false, reason: 'region' });
@@ -85,7 +83,12 @@ describe('a scope of several hosts', () => {
 describe('a federation of agents', () => {
   it.each([
     ['the configured trust', { trust: { model: 'uniform', trust: 100 } }, undefined, 100],
-    ['its argument before that', { trust: { model: 'uniform', trust: 100 } }, { model: 'uniform', trust: 500 }, 500],
+    [
+      'a trust argument over the configuration',
+      { trust: { model: 'uniform', trust: 100 } },
+      { model: 'uniform', trust: 500 },
+      500,
+    ],
     ['full trust if none is configured', {}, undefined, 1000],
   ])('follows %s', async (_, config, trust, confidence) => {
     const home = temporary('federation');
@@ -94,11 +97,11 @@ describe('a federation of agents', () => {
     const { id, scope } = await ann.federate('project', [ben.agent], trust);
     await ben.join(id, ann.identity.address);
     await ben.learn({ text: 'the cache is warm', scope });
-    await until(() => said(ann, 'the cache is warm'));
+    await until(() => findByText(ann, 'the cache is warm'));
     expect((await ann.recall({ text: 'cache', scopes: [scope] })).found[0].confidence).toBe(confidence);
   });
 
-  it('is found by DNS, believes its members by their reputation, and they share, tell and ask', async ({ annotate }) => {
+  it('discovers members by DNS, who exchange memories weighted by reputation', async ({ annotate }) => {
     await annotate('opens two hosts and a name server');
     const home = temporary('federation');
     const ann = await open(home, 'one', 'ann');
@@ -120,7 +123,7 @@ describe('a federation of agents', () => {
     await ben.join(id);
 
     const claim = await ann.learn({ text: 'the cache is always warm', scope });
-    await until(() => said(ben, 'the cache is always warm'));
+    await until(() => findByText(ben, 'the cache is always warm'));
     const worth = async (): Promise<number> => (await ben.recall({ text: 'cache', scopes: [scope] })).found[0]!.confidence;
     expect(await worth()).toBe(666);
     await ben.say(memory.VerifyIntent, { id: claim, holds: false, check: 'curl -I, twice' });
@@ -130,19 +133,23 @@ describe('a federation of agents', () => {
     expect(await ben.ask(ann.agent, 'And why?', 50)).toBeNull();
     await ann.tell(ben.agent, 'the build moved');
     await ann.broadcast(id, 'freeze at noon');
-    await until(() => said(ben, 'the build moved') && said(ben, 'freeze at noon'));
+    await until(() => findByText(ben, 'the build moved') && findByText(ben, 'freeze at noon'));
 
     const secret = await ann.learn({ text: 'ask zoe@example.org for the key' });
     await ann.share([secret], ben.agent, { transform: { personal: true } });
     const [offer] = await until(async () => (await ben.offers()).length > 0 && ben.offers());
     await ben.accept(offer!, 300);
-    expect(said(ben, 'ask [redacted] for the key')).toMatchObject({ status: 'reported', authority: 300, author: ben.agent });
+    expect(findByText(ben, 'ask [redacted] for the key')).toMatchObject({
+      status: 'reported',
+      authority: 300,
+      author: ben.agent,
+    });
     await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow('the host of agent:memory/dan is unknown');
   });
 });
 
-describe('hosts that share a register', () => {
-  it('certify one of two universal answers by quorum, and ask one handler about a conflict', async ({ annotate }) => {
+describe('hosts that share a coordination store', () => {
+  it('certify one of two universal facts by quorum, and call only one conflict handler', async ({ annotate }) => {
     await annotate('opens three hosts');
     const home = temporary('register');
     const names = ['one', 'two', 'three'];

@@ -146,7 +146,7 @@ describe('facts', () => {
   });
 });
 
-describe('mistaken input', () => {
+describe('invalid input', () => {
   it('does not become the text of a memory, and a value may contain =', async () => {
     const home = temporary('resolve');
     const memory = await open({ home });

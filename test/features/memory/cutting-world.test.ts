@@ -3,8 +3,8 @@ import { cuttingWorld } from './cutting-world.ts';
 
 const SEEDS = Math.max(2, Number(process.env['SKEIN_SEEDS'] ?? 0) / 4);
 
-describe('hosts that cut their logs, restart and lose disks', () => {
-  it(`know what was said last, in ${SEEDS} seeds`, async ({ annotate }) => {
+describe('hosts that compact their logs, restart and lose disks', () => {
+  it(`converge on the latest writes, in ${SEEDS} seeds`, async ({ annotate }) => {
     await annotate('days of a few hosts with thousands of revisions: a CPU-second each');
     let cut = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
@@ -15,7 +15,7 @@ describe('hosts that cut their logs, restart and lose disks', () => {
     expect(cut).toBeGreaterThan(SEEDS * 500);
   });
 
-  it('would show it if what cut logs left was not stored', () => {
+  it('fail the check if compaction snapshots are not stored', () => {
     const found = Array.from({ length: 4 }, (_, seed) => seed).find(
       (seed) => cuttingWorld(`cutting/${seed}`, true).wrong !== null,
     );

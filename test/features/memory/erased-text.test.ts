@@ -9,7 +9,7 @@ import { filesHolding } from './erased-text.ts';
 
 const found = (directory: string, text: string) => filesHolding(directory, text).map((path) => basename(path));
 
-it('finds a text that was planted in any encoding, and no other file', () => {
+it('the file scan finds exactly the files that contain a text, in any encoding', () => {
   const directory = temporary('planted');
   const text = 'Zörblax "pays"';
   const sentence = `customer ${text} late`;
@@ -30,7 +30,7 @@ it('finds a text that was planted in any encoding, and no other file', () => {
   expect(found(directory, text)).toEqual(Object.keys(planted).toSorted());
 });
 
-it('finds a stem in an index, a compressed value that spans pages, and a deleted row', () => {
+it('the file scan finds an indexed stem, a compressed multi-page value and a deleted row', () => {
   const directory = temporary('planted');
   const make = (name: string, sql: string, ...values: Uint8Array[]) => {
     const database = new DatabaseSync(join(directory, name));

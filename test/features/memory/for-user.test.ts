@@ -130,7 +130,7 @@ it('metadata is encrypted, exported and synced', async () => {
   expect((await command(peer, 'list')).memories.map(({ metadata }) => metadata.n).toSorted()).toEqual([1, 2]);
 });
 
-it('a model extracts facts, which end earlier ones, unless there is a halt', async () => {
+it('a model extracts facts that supersede earlier ones, except during a halt', async () => {
   const home = newHome();
   const city = (value, since) => ({ facts: [{ text: `Lives in ${value}`, subject: 'city', value, since }] });
   const answers = [city('Lyon', '2020-01-01'), city('Ghent', '2024-01-01')];
@@ -183,7 +183,7 @@ it('learn creates no memory beside a cluster that has no node here', async () =>
   expect([code, out + err]).toEqual([2, expect.stringContaining('none of its nodes')]);
 });
 
-it("recognises a user's learn that 0.3.0 stored under a shared key, and still stores another user's", async () => {
+it("deduplicates a user's memory that 0.3.0 stored under a shared key, but stores another user's", async () => {
   const home = newHome();
   const requests = [{ text: 'tea' }, { text: 'erased' }, { text: 'milk', scope: 'agent' }, { text: 'jam', scope: 'universal' }];
   const before = await openMemory({ home });

@@ -12,7 +12,7 @@ const WORD = 'Zorblaxian';
 const text = `customer ${WORD} pays late`;
 const replica = (name = 'ann'): MemoryOptions => ({ home: temporary(name), agent: `agent:memory/${name}` });
 const sync = (a: MemoryOptions, b: MemoryOptions) => meet(a, b, [sharing(a), sharing(b)]);
-const holding = (...all: MemoryOptions[]) => all.flatMap(({ home }) => filesHolding(home, WORD));
+const filesWithWord = (...all: MemoryOptions[]) => all.flatMap(({ home }) => filesHolding(home, WORD));
 const texts = (options: MemoryOptions) => using(options, (opened) => opened.engrams().map((each) => each.text));
 
 async function using<T>(options: MemoryOptions, use: (opened: Memory) => T | Promise<T>): Promise<T> {
@@ -30,16 +30,14 @@ async function cli({ home }: MemoryOptions, ...words: string[]) {
 }
 
 describe('erasing on a replica that did not write the memory', () => {
-  it('reaches the author, a concurrent revision and copy, and a clone of a replica that had not heard of it', async ({
-    annotate,
-  }) => {
+  it('propagates to the author, concurrent revisions, copies and a clone of a stale replica', async ({ annotate }) => {
     await annotate('syncs three stores several times');
     const [a, b, clone] = [replica(), replica(), replica()];
     const id = await using(a, (opened) => opened.learn({ text, tags: [WORD] }));
     await sync(a, b);
     await using(b, async (opened) => {
       expect(await opened.erase(id)).toEqual([]);
-      expect(holding(b), 'while it is open').toEqual([]);
+      expect(filesWithWord(b), 'while it is open').toEqual([]);
     });
     await using(a, async (opened) => {
       await opened.revise(id, { text: `${text} again` });
@@ -47,10 +45,10 @@ describe('erasing on a replica that did not write the memory', () => {
       await opened.learn({ text: 'this one stays' });
     });
     await sync(a, clone);
-    expect(holding(clone)).not.toEqual([]);
+    expect(filesWithWord(clone)).not.toEqual([]);
     await sync(clone, b);
     await sync(b, a);
-    expect(holding(a, b, clone)).toEqual([]);
+    expect(filesWithWord(a, b, clone)).toEqual([]);
     expect(await Promise.all([a, b, clone].map(texts))).toEqual([['this one stays'], ['this one stays'], ['this one stays']]);
   });
 });
@@ -73,7 +71,7 @@ describe('erasing', () => {
     expect(await using(ann, (opened) => opened.forget([id]))).toMatchObject({ erased: [id], recipients: [ben.agent] });
     await sync(ann, ben);
     await using(ben, () => {});
-    expect(holding(ann, ben)).toEqual([]);
+    expect(filesWithWord(ann, ben)).toEqual([]);
   });
 
   it('reaches withdrawn memories and copies, consolidated text, conflicts and merged conflicts', async ({ annotate }) => {
@@ -87,9 +85,9 @@ describe('erasing', () => {
     });
     await using(home, async (opened) => {
       const erases = async (id: string, copies: number) => {
-        expect(holding(home)).not.toEqual([]);
+        expect(filesWithWord(home)).not.toEqual([]);
         expect(await opened.forget([id])).toMatchObject({ erased: [id], copies, kept: [] });
-        expect(holding(home)).toEqual([]);
+        expect(filesWithWord(home)).toEqual([]);
       };
       await erases(withdrawn, 1);
 
@@ -110,7 +108,7 @@ describe('erasing', () => {
       await opened.learn({ text: 'a third one pays', ...fact, object: 'third', tags: ['third'] });
       await opened.resolve((await opened.conflicts())[0]!.id, { take: 'merge' });
       await opened.forget([loser]);
-      expect(holding(home)).toEqual([]);
+      expect(filesWithWord(home)).toEqual([]);
     });
   });
 });
@@ -126,7 +124,7 @@ describe('skein memory forget', () => {
       expect(await cli(home, 'forget', ids[0]!, '--all')).toMatchObject({ code: 2 });
       expect(opened.engrams()).toHaveLength(3);
       expect(await cli(home, 'forget', ...ids)).toMatchObject({ code: 0, json: { erased: ids, copies: 1, kept: [] } });
-      expect(holding(home)).toEqual([]);
+      expect(filesWithWord(home)).toEqual([]);
 
       const [one, twin] = [await opened.learn({ text }), await opened.learn({ text })];
       const json = { erased: [one], missing: [ids[0]], sameText: [twin] };
@@ -171,7 +169,7 @@ it('skein memory gc leaves the memory that replaced the archived ones, and their
   expect(await texts(home)).toEqual([text, text]);
 });
 
-it('a redacted copy in a shared scope takes the word to no other replica', async ({ annotate }) => {
+it('a redacted copy in a shared scope does not leak the redacted word to other replicas', async ({ annotate }) => {
   await annotate('syncs two stores');
   const [ann, ben] = [replica(), replica('ben')];
   await using(ann, async (opened) => {
@@ -183,7 +181,7 @@ it('a redacted copy in a shared scope takes the word to no other replica', async
   });
   await sync(ann, ben);
   expect(await texts(ben)).toEqual(['customer [redacted] pays late', 'customer [redacted] pays late']);
-  expect(holding(ben)).toEqual([]);
+  expect(filesWithWord(ben)).toEqual([]);
 });
 
 it('an agent that does not operate the memory cannot reach the private scope of another', async () => {
@@ -206,12 +204,12 @@ it('an agent that does not operate the memory cannot reach the private scope of 
 it("removing another agent's scope also removes the copies that SQLite left in unused space", async () => {
   const ann = replica();
   await using({ ...ann, agent: 'agent:memory/eve' }, (opened) => opened.learn({ text }));
-  const store = new DatabaseSync(holding(ann).find((path) => path.endsWith('store.db'))!);
+  const store = new DatabaseSync(filesWithWord(ann).find((path) => path.endsWith('store.db'))!);
   // Moving a row leaves such a copy only with some page layouts. A dropped table always does.
   store.exec('PRAGMA secure_delete = OFF; CREATE TABLE moved (text)');
   store.prepare('INSERT INTO moved VALUES (?)').run(text.repeat(20_000));
   store.exec('DROP TABLE moved');
   store.close();
   expect(await dropScope(ann, 'agent/eve')).toBe(1);
-  expect(holding(ann)).toEqual([]);
+  expect(filesWithWord(ann)).toEqual([]);
 });

@@ -15,7 +15,7 @@ async function open(home, host, name) {
 
 const recalled = async (memory, text, after) => (await memory.recall({ text, after })).found.map((each) => each.text);
 
-it('instances of one agent share what they learn and erase, without a call', async ({ annotate }) => {
+it('instances of one agent sync what they learn and erase automatically', async ({ annotate }) => {
   await annotate('opens four hosts');
   const home = temporary('instances');
   const first = await open(home, 'first', 'ann');

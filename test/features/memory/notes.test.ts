@@ -9,7 +9,7 @@ async function vault() {
   return { folder, memory, write };
 }
 
-it('edited and deleted notes replace what they said, which stays answerable by date', async () => {
+it('edited and deleted notes supersede their old content, which can still be recalled by date', async () => {
   const { folder, memory, write } = await vault();
   write('a.md', 'Releases go out on Fridays.\n\nReleases need a review.');
   write('b.md', 'Releases are signed.');
@@ -31,7 +31,7 @@ it('edited and deleted notes replace what they said, which stays answerable by d
 it.each([
   ['a.md', 'b.md', {}],
   ['b.md', 'a.md', { append: true }],
-])('a paragraph of two notes ends when the last one loses it: %s first', async (first, second, options) => {
+])('a paragraph in two notes stays current until both drop it: %s first', async (first, second, options) => {
   const { folder, memory, write } = await vault();
   for (const name of ['a.md', 'b.md']) await memory.import(write(name, 'Releases are signed.'), options);
   expect(await memory.import(write(first, 'Tests come first.'))).toEqual({ imported: 1, skipped: 0, warnings: [] });
@@ -89,7 +89,7 @@ it('a stream that fails at once is reported', async () => {
   await expect(memory.import(createReadStream(join(folder, 'missing.md')))).rejects.toThrow('ENOENT');
 });
 
-it('a reranker changes the order, and one that fails is a gap', async () => {
+it('a reranker reorders results, and its failure is reported as a gap', async () => {
   let rerank = async (_, texts) => texts.map((text) => (text.includes('last') ? 1 : -Number(text.at(-1))));
   const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });
   for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note'])

@@ -6,7 +6,7 @@ import { memory } from '../../../src/core/contracts/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { carried, holding, meet as meetOver } from './meet.ts';
 
-const meet = (a: string, b: string) => meetOver({ home: a }, { home: b }, [['agent/ann'], []]);
+const syncReplicas = (a: string, b: string) => meetOver({ home: a }, { home: b }, [['agent/ann'], []]);
 
 const ann = 'agent:memory/ann';
 
@@ -17,15 +17,15 @@ async function learn(home: string, text: string, object: string): Promise<void> 
   await opened.close();
 }
 
-it('a memory that learned more in a day than its host can tell apart still recalls', async () => {
+it("recall still works when the host's idempotency key table is full", async () => {
   const full = await openMemory({ home: temporary('full'), agent: ann, idempotencyKeysMax: 16 });
   for (let n = 0; n < 12; n++) await full.learn({ text: `lesson ${n}` });
   expect((await full.recall({ text: 'lesson' })).found.length).toBeGreaterThan(0);
   await full.close();
 });
 
-describe('memories in two places', () => {
-  it('become equal over a socket, see what they contradict each other in, and agree once one is told', async ({ annotate }) => {
+describe('replicas in two state directories', () => {
+  it('sync over a socket, and converge once either resolves a conflict', async ({ annotate }) => {
     await annotate('opens each store several times');
     const [a, b] = [temporary('a'), temporary('b')];
     await learn(a, 'the build needs node 24', '24');
@@ -34,7 +34,7 @@ describe('memories in two places', () => {
     await alone.learn({ text: 'of this conversation alone', scope: 'instance' });
     await alone.learn({ text: 'what I went through', type: 'episodic' });
     await alone.close();
-    expect((await meet(a, b)).results).toMatchObject([{ scope: 'agent/ann', outcome: 'merged', conflicts: 1 }]);
+    expect((await syncReplicas(a, b)).results).toMatchObject([{ scope: 'agent/ann', outcome: 'merged', conflicts: 1 }]);
     const bytes = Buffer.concat(carried).toString('latin1');
     expect(bytes).toContain('the build needs node 22');
     expect(bytes).not.toMatch(/conversation alone|went through|instance/);
@@ -47,7 +47,7 @@ describe('memories in two places', () => {
     const side = conflict!.sides.findIndex(({ text }) => text.startsWith('24'));
     expect(await here.govern(memory.ResolveIntent, { conflict: conflict!.id, verdict: { side } })).toMatchObject({ ok: true });
     await here.close();
-    await meet(a, b);
+    await syncReplicas(a, b);
     const there = await openMemory({ home: b, agent: ann });
     expect(await there.conflicts()).toEqual([]);
     expect((await there.recall({ text: 'build' })).found.map(({ text }) => text)).toEqual(['the build needs node 24']);
@@ -58,7 +58,7 @@ describe('memories in two places', () => {
     expect(results).toMatchObject([{ scope: 'agent/ann', outcome: 'clean', conflicts: 0 }]);
   });
 
-  it('pass on what is shared, told and asked, as soon as there is a line', async ({ annotate }) => {
+  it('deliver shared memories, statements and questions once they connect', async ({ annotate }) => {
     await annotate('opens each store several times');
     const ben = 'agent:memory/ben';
     const [a, b] = [
@@ -115,7 +115,7 @@ describe('memories in two places', () => {
     await without.close();
   });
 
-  it('keep what stays in a region there, and say so', async ({ annotate }) => {
+  it('refuse to sync a region-restricted scope outside its region', async ({ annotate }) => {
     await annotate('opens each store several times');
     const place = (name: string, region?: string) => ({
       home: temporary(name),
@@ -152,7 +152,7 @@ describe('memories in two places', () => {
     await again.close();
   });
 
-  it('share what everybody may know also where it is kept in parts', async ({ annotate }) => {
+  it('sync the universal scope even if it is partitioned', async ({ annotate }) => {
     await annotate('opens each store several times');
     const [a, b] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
     const here = await openMemory(a!);
@@ -166,7 +166,7 @@ describe('memories in two places', () => {
     await there.close();
   });
 
-  it('have everything that was acknowledged after the process was killed, wherever it was', async ({ annotate }) => {
+  it('keep every acknowledged write when the process is killed at any point', async ({ annotate }) => {
     await annotate('starts a process and kills it');
     const home = temporary('killed');
     const child = spawn(process.execPath, [new URL('./learner.ts', import.meta.url).pathname, home], {

@@ -51,7 +51,7 @@ describe('a memory under a policy', () => {
     await opened.close();
   });
 
-  it('says no where the policy does, which one it was, and goes on as before elsewhere', async ({ annotate }) => {
+  it('refuses only what the policy forbids, naming the rule', async ({ annotate }) => {
     await annotate('loads the Cedar engine and opens a store');
     const home = await governed();
     const opened = await openMemory({ home, agent: 'agent:memory/ann' });

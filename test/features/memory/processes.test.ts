@@ -33,7 +33,7 @@ async function textsIn(home) {
   return texts.toSorted();
 }
 
-it.each(['before', 'after'])('learns exactly once when the holder is killed %s the write', async (moment) => {
+it.each(['before', 'after'])('stores a memory exactly once when the owning process is killed %s the write', async (moment) => {
   const home = temporary('killed');
   const { ended } = await holder(home, [moment, '1']);
   expect(await command(home, 'learn', 'only once')).toMatchObject({ code: 0, text: 'only once' });
@@ -51,7 +51,7 @@ it('waits for a store that another process is still creating', async () => {
   expect(await textsIn(home)).toEqual([]);
 });
 
-it('imports each entry once when the holder is killed in the middle', async () => {
+it('imports each entry once when the owning process is killed midway', async () => {
   const home = temporary('killed-import');
   const texts = Array.from({ length: 300 }, (_, i) => `entry ${i} ${'x'.repeat(500)}`);
   writeFileSync(join(home, 'in.jsonl'), texts.map((text) => JSON.stringify({ text })).join('\n'));
@@ -125,7 +125,7 @@ it('hands the memory to a program that starts during a command, and takes it bac
   await access.close();
 });
 
-it('lets connections of several agents write while the holder changes, and keeps their scopes apart', async () => {
+it("keeps several agents' scopes apart while they write and the owning process changes", async () => {
   const home = temporary('connections');
   const program = await openMemory({ home });
   const [ann, ben] = await Promise.all(['ann', 'ben'].map((name) => connectMemory({ home, agent: `agent:memory/${name}` })));

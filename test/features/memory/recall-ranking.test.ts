@@ -35,14 +35,14 @@ it('prefers a rare word, and a page that repeats the word to one that mentions i
   expect(texts(await ask({ text: 'kafka cache', limit: 2 }))).toEqual([pages[1]!.text, pages[0]!.text]);
 });
 
-describe('context', () => {
-  it('adds no neighbour that lacks the words', async () => {
+describe('ranking with neighbouring entries', () => {
+  it('returns no neighbour that lacks the query words', async () => {
     const ask = searchIn(sequence(NOTES));
     expect(texts(await ask({ text: 'postgres port' }))).toEqual([NOTES[7]]);
     expect(texts(await ask({ text: 'which node version does the build need' }))).toEqual([NOTES[0]]);
   });
 
-  it('keeps a long memory with all words above short neighbours that have them between them', async () => {
+  it('ranks a long memory with all query words above short neighbours with some each', async () => {
     expect(texts(await searchIn(sequence(NOTES))({ text: 'deploy timeout' }))[0]).toBe(NOTES[10]);
   });
 
@@ -86,7 +86,7 @@ describe('context', () => {
 describe('duplicates', () => {
   const copies = many(600, (i) => (i % 2 === 0 ? 'Bo likes tea' : 'bo  likes TEA '));
 
-  it.each(['Bo tea', ''])('appear once and crowd nothing out of "%s"', async (text) => {
+  it.each(['Bo tea', ''])('appear once and displace no other result for "%s"', async (text) => {
     const answer = await searchIn([...copies, engram(900, 'Bo must never get tea with milk')])({ text, limit: 2 });
     expect(texts(answer)).toEqual(['Bo likes tea', 'Bo must never get tea with milk']);
     expect(answer.found.map(({ why }) => why.includes('has duplicates'))).toEqual([true, false]);
@@ -98,13 +98,13 @@ describe('duplicates', () => {
     expect([found.map(({ id }) => id), gaps]).toEqual([[theirs.id], []]);
   });
 
-  it('are not episodes with one title and different events', async () => {
+  it('do not include episodes with the same title but different events', async () => {
     const episode = (n: number) => engram(n, 'deploy', { events: [{ id: 'e', at: NOW, text: `step ${n}` }] });
     expect((await searchIn([episode(1), episode(2)])({ text: 'deploy' })).found).toHaveLength(2);
   });
 });
 
-it('is not crowded by other scopes or tags', async () => {
+it('matches in other scopes or tags do not displace results', async () => {
   const mine = engram(900, 'the cache of this project is cold', { tags: ['ci'] });
   const ask = searchIn([...many(300, (i) => `cache ${i} secret`, { scope: 'agent/bob' }), engram(901, 'cache'), mine]);
   expect(texts(await ask({ text: 'cache', tags: ['ci'] }))).toEqual([mine.text]);
@@ -135,7 +135,7 @@ describe('with a semantic search', () => {
     expect(ids(found)).toContain(others[0]!.id);
   });
 
-  it('leads when the words cover little of the query', async () => {
+  it('prefers semantic matches when keywords cover little of the query', async () => {
     const { found } = await ask('what makes the cache sluggish at dawn', async () => ids(others.slice(0, 5)));
     expect(found[0]!.id).toBe(others[0]!.id);
     expect(ids(found)).toEqual(expect.arrayContaining(ids(others.slice(0, 5))));
@@ -165,7 +165,7 @@ describe('with a semantic search', () => {
     expect(await ask('zebra', scored([others[2], 2]))).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
   });
 
-  it('puts first what both find', async () => {
+  it('ranks first what both keyword and semantic search find', async () => {
     const { found } = await ask('cache eviction', async () => ids([matching[3], others[0]]));
     expect(found[0]).toMatchObject({ id: matching[3]!.id, why: expect.stringContaining('"eviction" · semantically similar') });
   });
@@ -189,7 +189,7 @@ describe('with a semantic search', () => {
     [async () => ({ ids: ['a'], scores: [NaN] }), /one finite score for each id/],
     [async () => 'nonsense', /must return a list of ids/],
     [async () => ({ ids: [], gaps: ['3 are not embedded'] }), /^3 are not embedded$/],
-  ])('falls back to words and says so (%#)', async (near, gap) => {
+  ])('falls back to keyword search and reports it (%#)', async (near, gap) => {
     const { found, gaps } = await ask('cache', near);
     expect([found.length, gaps]).toEqual([10, [expect.stringMatching(gap)]]);
   });

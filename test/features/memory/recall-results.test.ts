@@ -4,7 +4,7 @@ import { engram, HOUR, NOW, searchIn } from './recall-index.ts';
 
 const indexed = (...engrams: readonly memory.EngramRecord[]) => searchIn(engrams);
 
-describe('what is remembered', () => {
+describe('recall', () => {
   const parser = engram(1, 'the parser hangs on nested quotes');
   const timeout = engram(2, 'a timeout of the parser means that the cache is cold', {
     links: [{ kind: 'because-of', to: parser.id }],
@@ -14,7 +14,7 @@ describe('what is remembered', () => {
     confidence: 300,
   });
 
-  it('says what a fact says where its words do not', async () => {
+  it("prefixes a memory's text with its fact if the text omits it", async () => {
     const fact = { subject: 'node version', relation: 'is', object: '24' };
     const ask = indexed(engram(1, 'as package.json says', fact), engram(2, 'needs node version 24', fact));
     const { found, gaps } = await ask({ text: 'node need' });
@@ -25,21 +25,21 @@ describe('what is remembered', () => {
     expect(gaps).toEqual([]);
   });
 
-  it('comes with the words that it has, and what nobody knows is named', async () => {
+  it('reports which query words matched and which matched nothing', async () => {
     const { found, gaps } = await indexed(parser, timeout, cache)({ text: 'parser timeout kubernetes' });
     expect(found.map(({ id }) => id)).toEqual([timeout.id, parser.id]);
     expect(found[0]!.why).toBe('matches "parser" and "timeout" · observed · 2 hours ago');
     expect(gaps).toEqual(['no memory matches "kubernetes"']);
   });
 
-  it('is not found by the words with which anybody asks, unless there are no others', async () => {
+  it('ignores stop words unless the query has no others', async () => {
     const ask = indexed(parser, cache);
     const { found, gaps } = await ask({ text: 'What is the deploy target?' });
     expect([found, gaps]).toEqual([[], ['no memory matches "deploy" and "target"']]);
     expect((await ask({ text: 'the' })).found).not.toEqual([]);
   });
 
-  it('says whose word it is where somebody took it over', async () => {
+  it('names the original author of a memory that another agent reported', async () => {
     const taken = { status: 'reported', origin: 'agent:a/ben#0000000000000001.0' } as const;
     const { found } = await indexed(engram(1, 'the parser is fine', taken))({ text: 'parser' });
     expect(found[0]!.why).toBe('matches "parser" · reported by ben · 60 minutes ago');
@@ -50,13 +50,13 @@ describe('what is remembered', () => {
     { text: `the parser ${'x'.repeat(memory.TEXT_CHARS_MAX)}` },
     { status: 'reported', origin: `agent:a/${'x'.repeat(300)}` },
     { values: Array.from({ length: 99 }, () => 'x'.repeat(9_999)), contested: true },
-  ] as const)('is an answer whatever a member of the federation wrote (%#)', async (hostile) => {
+  ] as const)('returns a valid response whatever a federation member wrote (%#)', async (hostile) => {
     const answer = await indexed(engram(1, 'the parser is fine', hostile))({ text: 'parser' });
     expect(answer.found).toHaveLength(1);
     expect(memory.RecalledEvent.explain(answer)).toEqual([]);
   });
 
-  it('is followed along its links, both ways, as far as was asked', async () => {
+  it('follows links in both directions for the requested number of hops', async () => {
     const ask = indexed(parser, timeout, cache);
     const one = await ask({ text: 'nested', hops: 1 });
     expect(one.found.map(({ why }) => why.split(' · ')[0])).toEqual([
@@ -66,7 +66,7 @@ describe('what is remembered', () => {
     expect((await ask({ text: 'nested', hops: 2 })).found.map(({ id }) => id)).toEqual([parser.id, timeout.id, cache.id]);
   });
 
-  it('is weighed by the trust in its author when it is read, and says how many fell below', async () => {
+  it('weights confidence by trust in the author, and counts matches below the minimum', async () => {
     const theirs = engram(4, 'the parser is fine', { author: 'agent:a/bob' });
     const ask = indexed(parser, theirs);
     const { found, gaps } = await ask({ text: 'parser', confidenceMin: 500 }, { trust: { '*': 1000, 'agent:a/bob': 500 } });
@@ -74,7 +74,7 @@ describe('what is remembered', () => {
     expect(gaps).toEqual(['1 more memory matches but is below a confidence of 500']);
   });
 
-  it('counts for more where independent agents say it, and not where one says it twice', async () => {
+  it('raises confidence when independent agents agree, but not when one repeats itself', async () => {
     const said = (n: number, author: string) => engram(n, 'the parser is slow', { author, confidence: 500 });
     const alone = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/ann'));
     expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([500]);
@@ -83,7 +83,7 @@ describe('what is remembered', () => {
     expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([[750, '2 agents agree']]);
   });
 
-  it('is only what the speaker may see, is still true, and was not put away', async () => {
+  it('returns only visible, currently valid and unarchived memories', async () => {
     const hidden = engram(5, 'the parser of others', { scope: 'agent/bob' });
     const old = engram(6, 'the parser was slow', { validTo: NOW - HOUR });
     const away = engram(7, 'the parser has no owner', { archived: true });
@@ -100,14 +100,14 @@ describe('what is remembered', () => {
     expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
   });
 
-  it('also comes by meaning, where something that knows it was plugged in', async () => {
+  it('finds semantic matches if a similarity search is configured', async () => {
     const ask = indexed(parser);
     expect((await ask({ text: 'grammar' })).found).toEqual([]);
     const { found } = await ask({ text: 'grammar' }, {}, { near: async () => [parser.id] });
     expect(found.map(({ why }) => why)).toEqual(['semantically similar · observed · 60 minutes ago']);
   });
 
-  it('is nothing yet, and says where', async () => {
+  it('names the searched scope when nothing matches', async () => {
     expect(await indexed()({ text: '' })).toEqual({ found: [], gaps: ['there are no memories in agent/ann'] });
     expect((await indexed(parser)({ text: 'parser', tags: ['ci'] })).gaps).toEqual([
       'no memory in agent/ann with the tag "ci" matches',

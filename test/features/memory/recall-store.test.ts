@@ -34,7 +34,7 @@ const texts = async (memory: Memory, text: string) => (await memory.recall({ tex
 const recalled = (text: string, more = {}) => using((memory) => texts(memory, text), more);
 const learn = (...all: string[]) => using((memory) => Promise.all(all.map((text) => memory.learn({ text }))));
 
-it('reads no other memory than the results after reopening', async () => {
+it('loads only the matching memories after reopening', async () => {
   await learn('apples are red', 'pears are green');
   await learn('plums are blue');
   const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
@@ -74,8 +74,8 @@ it('notices a restored store, even after as many commits as it has seen', async 
 
 it.each([
   ['is missing', () => rmSync(index)],
-  ['is no database', () => writeFileSync(index, 'x'.repeat(9000))],
-  ['is cut off', () => writeFileSync(index, readFileSync(index).subarray(0, 9000))],
+  ['is not a database', () => writeFileSync(index, 'x'.repeat(9000))],
+  ['is truncated', () => writeFileSync(index, readFileSync(index).subarray(0, 9000))],
   ['has overwritten pages', () => writeFileSync(index, readFileSync(index).fill(7, 8192))],
   ['lacks a table', () => change('DROP TABLE entry')],
   [

@@ -78,7 +78,7 @@ it.each([
   expect((await found([other, text], query))[0]).toBe(text);
 });
 
-it('does not report the pieces of a word that it found', async () => {
+it('does not report the parts of a matched word as unmatched', async () => {
   expect(await searchIn([engram(1, 'send an email')])({ text: 'e-mail' })).toMatchObject({ found: [{}], gaps: [] });
 });
 

@@ -10,7 +10,7 @@ const WRITER = shell(
 );
 
 describe('a second run of the same kind of work', () => {
-  it('is planned by what the first one showed, until somebody has it forgotten', async ({ annotate }) => {
+  it("is planned from the first run's memories until they are forgotten", async ({ annotate }) => {
     await annotate('a whole run, and the plan of the next one');
     const top = repository('remembers', { 'readme.md': 'x\n' });
     const asked = request(top, { messages: MESSAGES, agents: [WRITER] });

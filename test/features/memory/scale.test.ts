@@ -106,7 +106,7 @@ describe('a reopened memory', () => {
     expect(await memoryCheckpoint(options, 'agent/ann')).not.toBeNull();
   });
 
-  it('finds a conflict with a fact of an earlier opening', async () => {
+  it('detects a conflict with a fact from before it was reopened', async () => {
     const { options } = await filled(1);
     const fact = { text: 'as measured', subject: 'depth', relation: 'is' };
     const first = await openMemory(options);
@@ -118,7 +118,7 @@ describe('a reopened memory', () => {
     expect(await opened.conflicts()).toHaveLength(1);
   });
 
-  it('counts what earlier openings wrote against the quota', async () => {
+  it('counts writes from before it was reopened against the quota', async () => {
     const { options } = await filled(3, { config: { quota: { operations: 4, bytes: 1e6 } } });
     const opened = await reopened(options);
     await opened.learn({ text: 'the fourth' });
@@ -195,7 +195,7 @@ describe('the encoding of records', () => {
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/änn', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/"\\', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/ann', token: `${id}0` })],
-  ])('gives back what was put: %s %s %s', (room, table, value) => {
+  ])('round-trips %s %s %s', (room, table, value) => {
     const record = { room, table, key: id, version: 2, value };
     expect(decodeRecords([{ ...record, value: encodeRecord(record).value! }])).toEqual([record]);
   });

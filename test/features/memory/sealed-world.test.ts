@@ -4,13 +4,13 @@ import { tiered } from '../../seeds.ts';
 
 const SEEDS = Math.max(tiered(1, 4), Number(process.env['SKEIN_SEEDS'] ?? 0) / 2);
 
-describe('a sealed federation on hosts that fail', () => {
-  it(`is read by its members alone, in ${SEEDS} seeds`, () => {
+describe('an encrypted federation under host failures', () => {
+  it(`is readable only by its members, in ${SEEDS} seeds`, () => {
     for (let seed = 0; seed < SEEDS; seed++) expect(sealedWorld(`sealed/${seed}`), `seed sealed/${seed}`).toBe(null);
   });
 
   for (const [planted, words] of Object.entries(PLANTED)) {
-    it(`would show it if ${planted}`, () => {
+    it(`fails the check if ${planted}`, () => {
       const found = Array.from({ length: 20 }, (_, seed) => seed).find((seed) =>
         sealedWorld(`planted/${seed}`, planted as keyof typeof PLANTED)?.includes(words),
       );

@@ -12,8 +12,8 @@ import { holding, meet } from './meet.ts';
 
 const learned = async (opened: Memory, text: string): Promise<string> => opened.learn({ text, tags: ['note'] });
 
-describe('what a person forgets', () => {
-  it('is in no file any more, while the rest is as it was', async ({ annotate }) => {
+describe('an erased memory', () => {
+  it('is removed from every file without affecting other memories', async ({ annotate }) => {
     await annotate('opens a store several times');
     const home = temporary('forget');
     let opened = await openMemory({ home });
@@ -34,8 +34,8 @@ describe('what a person forgets', () => {
   });
 });
 
-describe('what a person leaves out of what he shares', () => {
-  it('is in no file once the original is forgotten', async ({ annotate }) => {
+describe('text that was redacted from a shared memory', () => {
+  it('is in no file once the original is erased', async ({ annotate }) => {
     await annotate('opens two stores');
     const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
     await meet(ann!, ben!, [sharing(ann!), sharing(ben!)]);
@@ -48,8 +48,8 @@ describe('what a person leaves out of what he shares', () => {
   });
 });
 
-describe('what was offered and never arrived', () => {
-  it('is in no file once it is forgotten; the rest of the offer comes', async ({ annotate }) => {
+describe('a shared memory that was not yet delivered', () => {
+  it('is in no file once erased, while the rest of the offer is delivered', async ({ annotate }) => {
     await annotate('opens two stores several times');
     const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
     await meet(ann!, ben!, [sharing(ann!), sharing(ben!)]);
@@ -72,8 +72,8 @@ describe('what was offered and never arrived', () => {
   });
 });
 
-describe('a relay between two places that never meet', () => {
-  it('carries what they say, has no word of it on its disk, and gets nothing else', async ({ annotate }) => {
+describe('a relay between two replicas that never connect directly', () => {
+  it('forwards only their shared scope and stores no plaintext', async ({ annotate }) => {
     await annotate('opens three stores several times');
     const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => ({ home: temporary(name) })) as [
       MemoryPlan,
@@ -117,8 +117,8 @@ describe('a relay between two places that never meet', () => {
   });
 });
 
-describe('a sealed memory', () => {
-  it('seals what lay open, forgets in every copy of its store, and changes its keys and what opens it', async ({ annotate }) => {
+describe('an encrypted memory', () => {
+  it('encrypts existing data, erases from backups too, and rotates its keys and passphrase', async ({ annotate }) => {
     await annotate('opens a store several times');
     const [home, backup] = [temporary('sealed'), temporary('backup')];
     const texts = (): readonly string[] => opened.engrams().map(({ text }) => text);

@@ -16,8 +16,8 @@ async function withServer(more = {}) {
   return { server, home, memory: await opened({ home, embeddings: { ...server.embeddings, ...more } }) };
 }
 
-describe('the setting', () => {
-  it('finds by meaning what was just learned or revised, in the OpenAI wire format', async () => {
+describe('the embeddings setting', () => {
+  it('enables semantic recall of new and revised memories through the OpenAI wire format', async () => {
     const { server, memory } = await withServer({ apiKey: 'sk-test', queryPrefix: 'q: ', documentPrefix: 'd: ' });
     const id = await memory.learn({ text: 'car parked' });
     await memory.learn({ text: 'doctor visit' });
@@ -74,7 +74,7 @@ describe('the setting', () => {
   it.each([
     ['a zero vector', () => [0, 0, 0, 0]],
     ['one of two vectors', (text) => [0, 0, text.length % 2, 1 - (text.length % 2)]],
-  ])('finds by meaning with a one-hot model that gives unknown texts %s', async (_, unknown) => {
+  ])('enables semantic recall with a one-hot model that gives unknown texts %s', async (_, unknown) => {
     const { server, memory } = await withServer();
     const embed = (text) => (/\bcar\b|automobile/.test(text) ? [1, 0, 0, 0] : /doctor/.test(text) ? [0, 1, 0, 0] : unknown(text));
     server.answer = (input) => [200, { data: input.map((text, index) => ({ index, embedding: embed(text) })) }];
@@ -94,7 +94,7 @@ describe('the setting', () => {
     expect(await app.call(Find, { text: 'automobile' })).toEqual(['car parked']);
   });
 
-  it('is off by default, and leaves the similar hook in charge', async () => {
+  it('is off by default, so that the `similar` hook is used', async () => {
     const home = newHome();
     const ids = [];
     const memory = await opened({ home, similar: { near: async () => ids } });
@@ -205,7 +205,7 @@ describe('the index', () => {
     expect(server.sent('car parked')).toHaveLength(1);
   });
 
-  it('is not crowded by closer memories that the caller cannot read', async () => {
+  it('does not let closer memories that the caller cannot read displace results', async () => {
     const { memory } = await withServer();
     await Promise.all(Array.from({ length: 220 }, (_, i) => memory.learn({ text: `car ${i}` }, { agent: 'agent:memory/ben' })));
     await memory.learn({ text: 'my own old car is parked outside' });

@@ -28,7 +28,7 @@ it('any instance id finds its own memory only, also after an export and an impor
   }
 });
 
-it("a search's gaps reveal no word of another user", async () => {
+it("a search's report of unmatched words reveals nothing about another user", async () => {
   const { memory } = await open();
   // The names of these users' scopes have the same CRC-32.
   const [ann, bob] = [memory.forUser('user-22016'), memory.forUser('user-25028')];
@@ -136,7 +136,7 @@ it.each([openMemory, connectMemory])('users have their own keys, and an undefine
   expect(holder.engrams()).toMatchObject([{ text: 'note of bob' }]);
 });
 
-it('a withdrawn common memory of a user is still named, and a link is not embedded', async () => {
+it("a user's retracted shared memory is still reported, and a link is not embedded", async () => {
   const embedded = [];
   const doEmbed = async ({ values }) => (embedded.push(...values), { embeddings: values.map(() => [1, 0]) });
   const { memory } = await open({ embeddings: { provider: 'mock', modelId: 'one', doEmbed } });
@@ -177,7 +177,7 @@ it('filters apply before the nearest vectors are chosen', async () => {
 it.each([
   ['unrelated facts', {}, false],
   ['a declared conversation', { tags: ['conversation:7'] }, true],
-])('neighbours lend their words only in a conversation: %s', async (_, how, isLent) => {
+])('neighbouring entries affect ranking only in a conversation: %s', async (_, how, isLent) => {
   const { memory, texts } = await open();
   const filler = Array.from({ length: 40 }, (__, i) => `room ${i} is booked on weekdays`);
   const single = [
@@ -199,7 +199,7 @@ describe('a later value of a fact', () => {
     ...more,
   });
 
-  it('ends the earlier one in any order of learning, until it is erased', async () => {
+  it('supersedes the earlier one in any order of learning, until it is erased', async () => {
     const { home, memory } = await open();
     const last = await memory.learn(fact('Initech', 3000));
     for (const one of [fact('Acme', 1000), fact('Globex', 2000)]) await memory.learn(one);
@@ -216,7 +216,7 @@ describe('a later value of a fact', () => {
     [{}, 0],
     [{ config: { conflicts: { belief: 'fork' } } }, 1],
     [{ onConflict: () => {} }, 1],
-  ])('without a date ends the earlier one, unless the program handles conflicts: %o', async (options, conflicts) => {
+  ])('without a date supersedes the earlier one, unless the program handles conflicts: %o', async (options, conflicts) => {
     const { memory, texts } = await open(options);
     for (const object of ['Acme', 'Globex']) await memory.learn({ text: object, subject: 'cy', relation: 'is', object });
     expect([(await memory.conflicts()).length, (await texts({})).length]).toEqual([conflicts, 1 + conflicts]);

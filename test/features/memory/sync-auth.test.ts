@@ -50,7 +50,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     expect(await a.secret()).toBe(await b.secret());
   });
 
-  it('gives no scopes and no secret to a peer that matches no card', async () => {
+  it('gives no scopes or secret to a peer that matches no trusted identity card', async () => {
     for (const trust of [[], [b.card], [a.card.replace('@host:', '@host:other-')]]) {
       const { asked, served, revealed } = await sync(a, b, { serves: { trust } });
       expect(asked).toContain('does not trust this memory');
@@ -59,7 +59,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     }
   });
 
-  it('rejects a greeting with a key that the peer does not hold, or with a bad session key', async () => {
+  it('rejects a handshake with a key that the peer does not hold, or with a bad session key', async () => {
     expect((await sync(a, b, { up: inGreeting({ key: b.key }) })).served).toContain('did not prove');
     for (const ephemeral of [null, 'x', '0'.repeat(64)])
       expect((await sync(a, b, { up: inGreeting({ ephemeral }) })).served).toContain('invalid session key');
@@ -74,7 +74,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
       expect((await sync(a, b, { up })).served).toContain('changed in transit');
   });
 
-  it('accepts the greeting of an earlier release, unless cards are given', async () => {
+  it("accepts an earlier release's handshake unless trusted identity cards are given", async () => {
     const earlier = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
     expect((await sync(a, b, { ...earlier, serves: { trust: [a.card] } })).served).toContain('cannot prove its key');
     expect((await sync(a, b, earlier)).asked).toMatchObject({ authenticated: false, results: [{ outcome: 'merged' }] });

@@ -13,7 +13,7 @@ import { inThePast, syncPair } from './sync-pair.ts';
 
 const WHY = 'opens several stores, most of them more than once';
 
-const place = (more = {}) => ({ home: temporary('sync'), ...more });
+const replicaOptions = (more = {}) => ({ home: temporary('sync'), ...more });
 const texts = (memory) =>
   memory
     .engrams()
@@ -45,7 +45,7 @@ it.for([
   ['a snapshot', 10],
 ])('an interrupted transfer of %s resumes, and reports its progress', { timeout: 300_000 }, async ([, days], { annotate }) => {
   await annotate(WHY);
-  const [source, clone] = [place(), place()];
+  const [source, clone] = [replicaOptions(), replicaOptions()];
   await inThePast(days, () =>
     using(source, async (memory) => {
       const page = () => memory.learn({ text: randomBytes(6000).toString('base64') });
@@ -86,15 +86,15 @@ it('the command shows progress after a moment: redrawn on a terminal, as lines e
 
 it('syncs after the clock was set back', async ({ annotate }) => {
   await annotate(WHY);
-  const [here, there] = [place(), place()];
+  const [here, there] = [replicaOptions(), replicaOptions()];
   await using(there, (memory) => memory.learn({ text: 'one' }));
   await using(here, (memory) => memory.learn({ text: 'two' }));
   expect((await inThePast(30, () => syncPair(here, there))).results).toMatchObject([{ outcome: 'merged' }]);
 });
 
-it('a home syncs directly with its copy, but not with itself', async ({ annotate }) => {
+it('a state directory syncs directly with its copy, but not with itself', async ({ annotate }) => {
   await annotate(WHY);
-  const [home, copy] = [place(), place()];
+  const [home, copy] = [replicaOptions(), replicaOptions()];
   await using(home, (memory) => memory.learn({ text: 'before' }));
   cpSync(home.home, copy.home, { recursive: true });
   await using(home, (memory) => memory.learn({ text: 'in the home' }));
@@ -106,7 +106,7 @@ it('a home syncs directly with its copy, but not with itself', async ({ annotate
 
 it.for(['none', 'machine'])('memories sync while programs have them open, with peers: %s', async (peers, { annotate }) => {
   await annotate(WHY);
-  const [here, there] = [place({ peers }), place({ peers })];
+  const [here, there] = [replicaOptions({ peers }), replicaOptions({ peers })];
   const [a, b] = [await open(here), await open(there)];
   const id = await a.learn({ text: 'anemonefish' });
   await b.learn({ text: 'barracuda' });
@@ -120,7 +120,7 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
 
 it('finds the memory in .skein, and creates one only in a clone or an empty directory', async ({ annotate }) => {
   await annotate(WHY);
-  const [here, project, empty, clone] = [place(), temporary('project'), temporary('empty'), temporary('clone')];
+  const [here, project, empty, clone] = [replicaOptions(), temporary('project'), temporary('empty'), temporary('clone')];
   await using({ home: join(project, '.skein') }, (memory) => memory.learn({ text: 'of the project' }));
   expect(await cli(here.home, 'sync', project)).toMatchObject({ code: 0, scopes: [{ received: 1 }] });
   expect(readdirSync(project)).toEqual(['.skein']);
@@ -133,9 +133,9 @@ it('finds the memory in .skein, and creates one only in a clone or an empty dire
   expect(existsSync(join(clone, '.skein', 'memory'))).toBe(true);
 });
 
-it("another agent's private scope stays, whichever side asks and even if the peer names it", async ({ annotate }) => {
+it("another agent's private scope is never synced, even if the peer requests it", async ({ annotate }) => {
   await annotate(WHY);
-  const [shared, laptop] = [place({ agent: 'agent:memory/ben' }), place({ agent: 'agent:memory/ben' })];
+  const [shared, laptop] = [replicaOptions({ agent: 'agent:memory/ben' }), replicaOptions({ agent: 'agent:memory/ben' })];
   await using({ ...shared, agent: 'agent:memory/ann' }, (memory) => memory.learn({ text: 'anemonefish' }));
   await using(shared, (memory) => memory.learn({ text: 'barracuda' }));
   const greedy = (options) => (options === laptop ? () => ({ scopes: ['agent/ann'], only: false }) : sharing(options));
@@ -152,14 +152,14 @@ it.for([
   ['{"protocol":"skein-memory/6","secret":"0"}\n', 'the peer sent an invalid greeting'],
   ['null\n', 'the peer is not a Skein memory'],
   ['Welcome to the server\n', 'the peer is not a Skein memory; it sent: Welcome to the server'],
-])('names what is wrong with the greeting %j', async ([greeting, message]) => {
+])('rejects the invalid handshake %j with the cause', async ([greeting, message]) => {
   const stream = { readable: new PassThrough().end(greeting), writable: new PassThrough() };
-  await expect(syncOverStream(stream, place(), [], 'asks')).rejects.toThrow(message);
+  await expect(syncOverStream(stream, replicaOptions(), [], 'asks')).rejects.toThrow(message);
 });
 
 it('keeps sync totals across restarts, and judges an on-demand peer by its last sync', async ({ annotate }) => {
   await annotate(WHY);
-  const [here, there] = [place(), place()];
+  const [here, there] = [replicaOptions(), replicaOptions()];
   await inThePast(1, async () => {
     await using(there, (memory) => memory.learn({ text: 'one' }));
     await syncPair(here, there);

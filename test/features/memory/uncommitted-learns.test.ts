@@ -20,7 +20,7 @@ async function open(home) {
   return app;
 }
 
-test('forget lists what a crash left of a learn, and the next start deletes it', { timeout: 120_000 }, async () => {
+test('forget reports an uncommitted memory that a crash left, which the next start deletes', { timeout: 120_000 }, async () => {
   const home = newHome();
   const memory = await openMemory({ home, host: 'fleet-notes' });
   const [id, other] = [await memory.learn({ text: 'the Zorblaxian kettle' }), await memory.learn({ text: 'tea' })];
@@ -36,7 +36,7 @@ test('forget lists what a crash left of a learn, and the next start deletes it',
 });
 
 test(
-  'a request stays while it may commit or is a dead letter, and goes when its message is cancelled',
+  'a pending memory is kept while it may commit or is a dead letter, and deleted on cancellation',
   { timeout: 120_000 },
   async () => {
     const app = await open(newHome());

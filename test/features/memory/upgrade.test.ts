@@ -32,7 +32,7 @@ describe('a memory written by 0.1.0', () => {
   it.each([
     ['plain', {}],
     ['encrypted', { passphrase: 'test passphrase' }],
-  ] as const)('opens whole, and without its logs from then on: %s', async (kind, more) => {
+  ] as const)('opens completely, and later without reading its logs: %s', async (kind, more) => {
     const { engrams, conflicts } = released[kind];
     const options = { home: restored(released[kind]), agent: 'agent:memory/ann', ...more };
     const lasting = engrams.filter(({ expires }) => expires === null).toSorted((a, b) => (a.id < b.id ? -1 : 1));

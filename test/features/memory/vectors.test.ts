@@ -143,7 +143,7 @@ it('replaces a damaged file, and refuses one of a later version', async () => {
   await expect(reopen()).rejects.toThrow('written by a newer Skein');
 });
 
-it('reads the memories at opening only if the store has another position', async () => {
+it('rescans the memories on opening only if the store has changed', async () => {
   const path = join(newHome(), 'a.vectors');
   const scansAt = async (position) => {
     let scans = 0;

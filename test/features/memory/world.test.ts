@@ -6,8 +6,8 @@ import { tiered } from '../../seeds.ts';
 const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(3, 8));
 const TRIED = 60;
 
-describe('agents on hosts that fail', () => {
-  it(`lose nothing, leak nothing and know the same in the end, in ${SEEDS} seeds`, () => {
+describe("agents' memories under host failures", () => {
+  it(`converge without losing or leaking data, in ${SEEDS} seeds`, () => {
     let [learned, conflicts, restarts] = [0, 0, 0];
     for (let seed = 0; seed < SEEDS; seed++) {
       const run = memoryWorld(`world/${seed}`);
@@ -20,7 +20,7 @@ describe('agents on hosts that fail', () => {
   });
 
   for (const [planted, property] of Object.entries(PLANTED)) {
-    it(`would show it if ${planted}`, () => {
+    it(`fail the check if ${planted}`, () => {
       const found = Array.from({ length: TRIED }, (_, seed) => seed).find(
         (seed) => memoryWorld(`planted/${seed}`, planted as Planted).violation?.property === property,
       );

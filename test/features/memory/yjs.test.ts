@@ -23,7 +23,7 @@ function textOf(value: Value): string {
 }
 
 describe('text as a custom fold over Yjs', () => {
-  it('shows on every replica what Yjs alone makes of the same edits, and both halves of a concurrent one', () => {
+  it('matches plain Yjs on every replica, keeping both of two concurrent edits', () => {
     for (let seed = 0; seed < 20; seed++) {
       const random = seededRandom(`yjs/${seed}`);
       const crypto = cheapCrypto();
@@ -68,8 +68,8 @@ describe('text as a custom fold over Yjs', () => {
   });
 });
 
-describe('a document of a memory', () => {
-  it('has what two places wrote in it apart, and is not overwritten by one that cannot merge', async ({ annotate }) => {
+describe('a Yjs document in a memory', () => {
+  it('merges offline edits from two replicas, and refuses writes without Yjs', async ({ annotate }) => {
     await annotate('opens two stores several times');
     const agent = 'agent:memory/ann';
     const [a, b] = [

@@ -8,7 +8,10 @@ import { ClockBound } from '../../../src/compat/mesh/core/index.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 3, agentsPerCluster: 10 };
 
-function played(script: (world: MeshWorld, said: (result: mesh.Result) => void) => void, lasts = 40_000): readonly mesh.Result[] {
+function runScript(
+  script: (world: MeshWorld, said: (result: mesh.Result) => void) => void,
+  lasts = 40_000,
+): readonly mesh.Result[] {
   const results: mesh.Result[] = [];
   const { result } = runMesh({
     seed: 'bad input',
@@ -21,16 +24,16 @@ function played(script: (world: MeshWorld, said: (result: mesh.Result) => void) 
   return results;
 }
 
-it('an operation id that is under way is refused, and the first one ends as if nobody had asked twice', () => {
-  const results = played((world, said) => {
+it('a duplicate id of a running operation is refused without affecting that operation', () => {
+  const results = runScript((world, said) => {
     world.after(12_000, () => world.begin({ operation: 'twice', strategy: 'gather' }, said));
     world.after(12_100, () => world.begin({ operation: 'twice', strategy: 'gather' }));
   });
   expect(results.map(({ status }) => status)).toEqual(['SUCCESS']);
 });
 
-it('a sector without a healthy agent is told as such, with what to do', () => {
-  const [result] = played((world, said) => {
+it('a sector with no healthy agent is reported with a remedy', () => {
+  const [result] = runScript((world, said) => {
     const { topology } = world;
     world.after(12_000, () =>
       world.kill(
@@ -43,8 +46,8 @@ it('a sector without a healthy agent is told as such, with what to do', () => {
   expect(result).toMatchObject({ status: 'PARTIAL', recommendation: expect.stringContaining('heal them') });
 });
 
-it('a T that nobody can be ready for is called too soon, with the time that is needed', () => {
-  const results = played((world, said) => {
+it('a target time that is too soon is refused with the required lead time', () => {
+  const results = runScript((world, said) => {
     world.after(12_000, () => world.begin({ strategy: 'gather', target: world.now() + 30 }, said));
   });
   expect(results[0]).toMatchObject({
@@ -53,15 +56,15 @@ it('a T that nobody can be ready for is called too soon, with the time that is n
   });
 });
 
-it('a clock that jumps by a second and a half is known again with the next heartbeat', () => {
-  const results = played((world, said) => {
+it('a clock jump of 1.5 seconds is corrected at the next heartbeat', () => {
+  const results = runScript((world, said) => {
     world.after(12_000, () => world.clock(world.layout.hosts[1]!).step(1_500));
     world.after(16_000, () => world.begin({ strategy: 'gather', window_ms: 20 }, said));
   });
   expect(results[0]).toMatchObject({ status: 'SUCCESS' });
 });
 
-it('a bound of 0 is no clock: it counts as what software can read, and not at all once an exchange contradicts it', () => {
+it('a claimed clock error of 0 is raised to a minimum, and ignored if a measurement contradicts it', () => {
   const clock = new ClockBound();
   clock.addExchange({ sent: 0, received: 3, answered: 3, returned: 6 });
   expect(clock.withClaim(0, 6)).toEqual({ offsetMs: 0, boundMs: 0.05 });
@@ -70,9 +73,9 @@ it('a bound of 0 is no clock: it counts as what software can read, and not at al
   expect(liar.withClaim(0, 6)!.offsetMs).toBe(500);
 });
 
-it('an agent may look and talk, and needs a capability to have others act', () => {
+it('an agent may observe others, but needs the `act` capability to make them act', () => {
   const answers: (mesh.Result | null)[] = [];
-  played((world) => {
+  runScript((world) => {
     const ask = (operation: string, verb: mesh.Begin['verb']): void => {
       world.say(
         mesh.BeginIntent,
@@ -91,13 +94,13 @@ it('an agent may look and talk, and needs a capability to have others act', () =
 
 const trace = join(process.env['SKEIN_VECTORS'] ?? '', 'traces/azure-llm-conv.csv');
 
-it.skipIf(!existsSync(trace))('prompts of SKEIN_VECTORS/traces drive class D, and its agents are ready for each of them', () => {
+it.skipIf(!existsSync(trace))('prompts of SKEIN_VECTORS/traces as the workload leave class D agents ready in time', () => {
   const tokens = readFileSync(trace, 'utf8')
     .split('\n')
     .slice(1)
     .map((line) => Number(line.split(',')[1]))
     .filter((each) => each > 0);
-  const results = played((world, said) => {
+  const results = runScript((world, said) => {
     // Every 600th: over the whole day, from 60 to some thousand tokens.
     for (let i = 0; i < 30; i++)
       world.after(12_000 + i * 6_000, () =>

@@ -34,11 +34,11 @@ afterAll(async () => {
 });
 
 /** In the order in which their programs were called. */
-const called = (): readonly number[] => readFileSync(join(place, 'called'), 'utf8').trim().split('\n').map(Number);
-const say = (...words: string[]): ReturnType<typeof skein>['done'] =>
+const calledAgents = (): readonly number[] => readFileSync(join(place, 'called'), 'utf8').trim().split('\n').map(Number);
+const runCommand = (...words: string[]): ReturnType<typeof skein>['done'] =>
   skein(words, { cwd: place, env: { NO_COLOR: '1' }, width: 200 }).done;
 
-test('a wave tells coordinators, then leads, then the others, and each of them once', async ({ annotate }) => {
+test('a wave calls coordinators, then leads, then the other agents, once each', async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
   const { result } = await mesh.everybody('reload', { strategy: 'wave', windowMs: 2_000 });
   expect(result.phases.map(({ name, status }) => [name, status])).toEqual([
@@ -46,7 +46,7 @@ test('a wave tells coordinators, then leads, then the others, and each of them o
     ['leads', 'SUCCESS'],
     ['agents', 'SUCCESS'],
   ]);
-  const order = called();
+  const order = calledAgents();
   expect(new Set(order).size).toBe(order.length);
   expect(new Set(order.slice(0, SECTORS).map((agent) => mesh.sectorOf(agent))).size).toBe(SECTORS);
   const leads = await Promise.all(Array.from({ length: SECTORS }, async (_, sector) => (await mesh.sector(sector))!.clusters));
@@ -55,29 +55,29 @@ test('a wave tells coordinators, then leads, then the others, and each of them o
   expect(order.slice(0, first).every((agent) => leading.has(agent))).toBe(true);
 });
 
-test('priority-first goes class by class, and says so in a terminal', async ({ annotate }) => {
+test('priority-first runs one class at a time and prints each phase', async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
-  const { code, out } = await say('delegate', 'reload', '--strategy', 'priority-first');
-  const classes = called().map((agent) => mesh.classOf(agent));
+  const { code, out } = await runCommand('delegate', 'reload', '--strategy', 'priority-first');
+  const classes = calledAgents().map((agent) => mesh.classOf(agent));
   expect([...new Set(classes)]).toEqual(['D', 'C', 'B', 'A', 'E']);
   expect(classes).toEqual(classes.toSorted((a, b) => 'DCBAE'.indexOf(a) - 'DCBAE'.indexOf(b)));
   expect(out).toMatch(/^1,680 of 1,680 completed it.*\n  class D +120 of 120 +quorum 99 %/);
   expect(code).toBe(0);
 });
 
-test('a pipeline hands on what each stage said, and answers with the last', async ({ annotate }) => {
+test("a pipeline passes each stage's output to the next and returns the last", async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
-  expect((await say('delegate', 'why?', '--stages', 'database,reasoning')).out).toMatch(
+  expect((await runCommand('delegate', 'why?', '--stages', 'database,reasoning')).out).toMatch(
     /^1  database: agent \d+ \(class B\).*\n2  reasoning: agent \d+ \(class C\).*\nfound it, and checked it\n$/,
   );
-  expect(called().map((agent) => mesh.classOf(agent))).toEqual(['B', 'C']);
+  expect(calledAgents().map((agent) => mesh.classOf(agent))).toEqual(['B', 'C']);
 });
 
-test('a sector that stands still ends a wave, is noted by priority-first, and is too much for parallel', async ({ annotate }) => {
+test('a frozen sector fails a wave, is reported by priority-first, and leaves parallel incomplete', async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
   await mesh.operate({ action: 'freeze', target: 'sector/4' });
   const before = mesh.context;
-  const { code, out } = await say('broadcast', 'the first', '--strategy', 'wave');
+  const { code, out } = await runCommand('broadcast', 'the first', '--strategy', 'wave');
   expect(out).toMatch(
     /^  coordinators +5 of 6 +quorum 98 %.*\nFAILED_AT_SECTOR: .*\nno response from sector 4\nstopped after phase coordinators: nothing was sent to the remaining agents\n/,
   );
@@ -86,7 +86,7 @@ test('a sector that stands still ends a wave, is noted by priority-first, and is
   const known = await mesh.ask('what do you know?', { where: { sectors: [0, 1, 2, 3, 5] }, strategy: 'parallel' });
   expect([mesh.context, known.result.answers.length]).toEqual([before, 1]);
 
-  const noted = JSON.parse((await say('broadcast', 'the second', '--strategy', 'priority-first', '--json')).out);
+  const noted = JSON.parse((await runCommand('broadcast', 'the second', '--strategy', 'priority-first', '--json')).out);
   expect(noted).toMatchObject({
     ok: true,
     data: { result: { status: 'COMPLETE', recommendation: expect.stringMatching(/^class D: 30 frozen/) } },
@@ -102,9 +102,9 @@ test('a sector that stands still ends a wave, is noted by priority-first, and is
   await mesh.operate({ action: 'thaw', target: 'sector/4' });
 });
 
-test('what makes no sense is refused with what to do instead', async () => {
+test('an invalid cascade is refused with a remedy', async () => {
   const refused = async (...words: string[]): Promise<string> => {
-    const { code, out, err } = await say(...words);
+    const { code, out, err } = await runCommand(...words);
     return `${code} ${out}${err}`;
   };
   expect(await refused('broadcast', 'x', '--strategy', 'wve')).toMatch(/^2 .*did you mean wave\?/);

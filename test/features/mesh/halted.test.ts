@@ -42,7 +42,7 @@ afterAll(async () => {
 async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await isSo())) await new Promise((turn) => void setTimeout(turn, 2));
 }
-function say(scope: string, names: number | null): number {
+function issueOrder(scope: string, names: number | null): number {
   const terms =
     names === null
       ? ({ kind: 'halt', level: 'HALTED', share: 0 } as const)
@@ -53,13 +53,13 @@ function say(scope: string, names: number | null): number {
 }
 /** What the mesh acknowledged. */
 async function halt(scope: string): Promise<HaltAck> {
-  const epoch = say(scope, null);
+  const epoch = issueOrder(scope, null);
   const ackOf = (): HaltAck | undefined => register.acknowledged(epoch).find(({ who }) => who === 'mesh');
   await until(() => ackOf() !== undefined);
   return ackOf()!;
 }
 async function resume(scope: string, epoch: number): Promise<void> {
-  say(scope, epoch);
+  issueOrder(scope, epoch);
   await until(async () => (await mesh.status()).frozen.length === 0);
 }
 function doneBy(): Uint32Array {
@@ -68,7 +68,7 @@ function doneBy(): Uint32Array {
 }
 
 /** All of them are ready for a T to come. Nobody has measured them yet, so they are told early; on a busy machine T has to be later. */
-async function parked(agents: number): Promise<{ readonly operation: () => Promise<Told>; readonly at: number }> {
+async function prepareOperation(agents: number): Promise<{ readonly operation: () => Promise<Told>; readonly at: number }> {
   for (let waitMs = 4_000; ; waitMs *= 2) {
     const at = Date.now() + waitMs;
     const operation = mesh.everybody('count the stock', { ...CLASS_E, at });
@@ -80,13 +80,13 @@ async function parked(agents: number): Promise<{ readonly operation: () => Promi
 }
 
 test.for(['global', 'sector/1'])(
-  'who waits for T commits nothing after a halt of %s, and the result says why',
+  'agents that wait for the target time do not commit after a halt of %s',
   async (scope, { annotate }) => {
     await annotate('halts a real mesh by its record, and waits for T');
     const target = scope === 'global' ? 'mesh' : scope;
     const halted = new Set(mesh.agentsOf(target));
     const asked = mesh.agentsOf('class/E');
-    const { operation, at } = await parked(asked.length);
+    const { operation, at } = await prepareOperation(asked.length);
     const ack = await halt(scope);
     const before = doneBy();
     expect(ack).toMatchObject({ left: [], stopped: [`${halted.size} agents of ${target}`] });
@@ -103,7 +103,7 @@ test.for(['global', 'sector/1'])(
 );
 
 test.for(['go on', 'hang'])(
-  'programs that %s are ended before a halt is acknowledged; all are told again what they knew',
+  'programs that %s are killed before a halt is acknowledged, and regain their context on resume',
   async (text, { annotate }) => {
     await annotate('ends a real thread');
     const written = (): string[] => readFileSync(join(directory, 'written'), 'utf8').trimEnd().split('\n');

@@ -48,7 +48,7 @@ afterAll(async () => {
   rmSync(place, { recursive: true, force: true });
 });
 
-function say(kind: 'halt' | 'resume', scope: string, names: number | null = null): number {
+function issueOrder(kind: 'halt' | 'resume', scope: string, names: number | null = null): number {
   const terms = kind === 'halt' ? ({ level: 'HALTED', share: 0 } as const) : ({ level: null, share: 10 } as const);
   const draft = { scope, kind, names, by: operator.name, reason: 'test', at: Date.now(), ...terms };
   const said = register.append(draft, operator.sign);
@@ -61,20 +61,20 @@ async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
 const untilFrozen = (frozen: readonly string[]): Promise<void> =>
   until(async () => JSON.stringify((await mesh.status()).frozen) === JSON.stringify(frozen));
 
-test('a program does the work of an agent, in its own directory, and a halt of the agent ends it', async ({ annotate }) => {
+test("an agent's program runs in its own directory and is cancelled by a halt of that agent", async ({ annotate }) => {
   await annotate('starts real programs');
   const { jobs } = await mesh.delegate("it's; rm -rf /", { capability: 'reasoning' });
   expect(await mesh.finished(jobs[0]!.job)).toMatchObject({ state: 'done', answer: "did it's; rm -rf /" });
   expect(readFileSync(join(mesh.directoryOf(1), 'said'), 'utf8')).toBe("it's; rm -rf /\n");
   const [waits] = (await mesh.delegate('wait', { capability: 'reasoning' })).jobs;
   await until(() => existsSync(join(mesh.directoryOf(waits!.job), 'said')));
-  const halt = say('halt', `agent/${waits!.agent}`);
+  const halt = issueOrder('halt', `agent/${waits!.agent}`);
   expect(await mesh.finished(waits!.job)).toMatchObject({ state: 'cancelled' });
-  say('resume', `agent/${waits!.agent}`, halt);
+  issueOrder('resume', `agent/${waits!.agent}`, halt);
   await untilFrozen([]);
 });
 
-test('a person is asked who is on call, and nobody where nobody is', async () => {
+test('a task for a human goes to the user on call, or is refused if there is none', async () => {
   const ask = { verb: 'delegate', text: 'may we?', capability: 'judgment' };
   expect(await desk.answer(ask)).toMatchObject({ ok: false });
   await desk.answer({ verb: 'on-call', name: 'ann', windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1_440 }] });
@@ -86,9 +86,7 @@ test('a person is asked who is on call, and nobody where nobody is', async () =>
   expect(await mesh.finished(3)).toMatchObject({ state: 'done', by: 'ann', answer: 'yes' });
 });
 
-test('a thread that dies is noticed and started anew, its agents know what they knew, and nobody is counted who was not there', async ({
-  annotate,
-}) => {
+test("a dead worker thread is restarted with its agents' context, without counting false commits", async ({ annotate }) => {
   await annotate('ends a real thread');
   expect((await mesh.broadcast('one', BUSY)).result.status).toBe('SUCCESS');
   const underWay = mesh.everybody('count the stock', BUSY);
@@ -107,14 +105,14 @@ test('a thread that dies is noticed and started anew, its agents know what they 
   expect(outage).toMatchObject({ met: true });
 });
 
-async function work(where: Where = {}): Promise<unknown> {
+async function delegateTask(where: Where = {}): Promise<unknown> {
   const [job] = (await mesh.delegate('go on', { capability: 'reasoning', where })).jobs;
   return mesh.finished(job!.job);
 }
 
-test('a halt stops a sector, or everything; after the resume all of them know what was said meanwhile', async ({ annotate }) => {
+test('agents in a halted sector or mesh receive missed broadcasts after the resume', async ({ annotate }) => {
   await annotate('halts a real mesh by its record');
-  const sector = say('halt', 'sector/1');
+  const sector = issueOrder('halt', 'sector/1');
   await untilFrozen(['sector/1']);
   const ready = `${await mesh.listen(0)}/readyz`;
   expect(await (await fetch(ready)).json()).toEqual({ status: 'degraded', reasons: ['sector/1 is frozen'] });
@@ -122,17 +120,17 @@ test('a halt stops a sector, or everything; after the resume all of them know wh
   expect(thaw).toMatchObject({ ok: false, says: [{ text: expect.stringContaining(`by halt/${sector}`) }] });
   const without = await mesh.broadcast('three', BUSY);
   expect(without.result).toMatchObject({ status: 'PARTIAL', recommendation: expect.stringContaining('frozen') });
-  say('resume', 'sector/1', sector);
+  issueOrder('resume', 'sector/1', sector);
   await untilFrozen([]);
-  expect(await work({ sectors: [1] })).toMatchObject({ state: 'done' });
+  expect(await delegateTask({ sectors: [1] })).toMatchObject({ state: 'done' });
   const four = await mesh.broadcast('four', BUSY);
   expect(four.picture).toMatchObject({ conflicts: 0, committed: four.result.phases[0]!.invited });
 
-  const all = say('halt', 'global');
+  const all = issueOrder('halt', 'global');
   await untilFrozen(['mesh']);
   expect((await fetch(ready)).status).toBe(503);
   expect((await mesh.broadcast('nobody hears this', BUSY)).result.status).toBe('REFUSED');
-  say('resume', 'global', all);
+  issueOrder('resume', 'global', all);
   await untilFrozen([]);
   const five = await mesh.broadcast('five', BUSY);
   expect(five.picture).toMatchObject({ conflicts: 0, committed: four.picture!.committed });
@@ -140,16 +138,16 @@ test('a halt stops a sector, or everything; after the resume all of them know wh
   // Programs come back in stages: one of eight places, then four, then all.
   const share = (): number => register.read().stage(['global']).share;
   expect(share()).toBe(10);
-  expect(await work()).toMatchObject({ state: 'done' });
+  expect(await delegateTask()).toMatchObject({ state: 'done' });
   expect(share()).toBe(50);
-  await Promise.all([work(), work(), work(), work()]);
+  await Promise.all([delegateTask(), delegateTask(), delegateTask(), delegateTask()]);
   expect(share()).toBe(100);
   // Also a mesh that is killed now goes on with it.
   const kept = join(home, 'mesh', String(AGENTS), 'agents.json');
   await until(() => existsSync(kept) && readFileSync(kept, 'utf8').includes('"five"'));
 });
 
-test('a program gets what the stage before it said, and nothing follows one that failed', async ({ annotate }) => {
+test("a pipeline gives each program the previous stage's output, and stops at a failed stage", async ({ annotate }) => {
   await annotate('starts real programs');
   const begun = await mesh.delegate('why?', { stages: ['reasoning', 'reasoning'] });
   expect(await mesh.finished(begun.jobs[0]!.job)).toMatchObject({
@@ -160,7 +158,7 @@ test('a program gets what the stage before it said, and nothing follows one that
   expect(await mesh.finished(fails!.job)).toMatchObject({ job: fails!.job, state: 'failed' });
 });
 
-test('programs are held to the limits of a run, and whoever meets one hears which', async ({ annotate }) => {
+test("a program that reaches a cost or process limit fails with that limit's name", async ({ annotate }) => {
   await annotate('starts real programs');
   const ended = async (text: string, capability: string): Promise<unknown> => {
     const [job] = (await mesh.delegate(text, { capability })).jobs;

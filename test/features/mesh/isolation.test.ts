@@ -77,7 +77,7 @@ test.for([
   ['timer', /uncaught error in the module: boom/],
   ['microtask', /uncaught error in the module: boom/],
   ['rejection', /uncaught error in the module: boom/],
-])('the fault %s fails one call, and its thread lives on', async ([text, error]) => {
+])('the fault %s fails one call without killing its thread', async ([text, error]) => {
   const agent = agents.pop();
   expect((await task(text, agent)).result.status).toBe('PARTIAL');
   await until(async () => (await mesh.conflicts({ agent })).conflicts[0]?.received ?? '').toMatch(error);

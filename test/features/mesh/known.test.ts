@@ -20,7 +20,7 @@ export default async ({ agent, verb, text }) => {
 const AGENTS = 600;
 /** What is looked at here is who was told what, however busy this machine is. */
 // A wide window does not move T: after a stall the automatic T may pass before anything is sent.
-const unhurried = () => ({ windowMs: 2_000, at: Date.now() + 3_000 });
+const generousTiming = () => ({ windowMs: 2_000, at: Date.now() + 3_000 });
 const directory = mkdtempSync(join(tmpdir(), 'skein-known-'));
 const given = join(directory, 'given');
 const options = { agents: AGENTS, home: join(directory, '.skein'), work: join(directory, 'agent.mjs'), measured: false };
@@ -64,16 +64,16 @@ async function caughtUp(): Promise<void> {
   while (mesh.behind + mesh.picture.lost > 0) await new Promise((turn) => void setTimeout(turn, 5));
 }
 
-test('each program is given each text once, in order, and again in a new life', async ({ annotate }) => {
+test('each program receives each broadcast once and in order, and again after a restart', async ({ annotate }) => {
   await annotate('ends agents, a sector and a real thread, and starts the mesh twice');
-  await mesh.broadcast('one', unhurried());
+  await mesh.broadcast('one', generousTiming());
   const [gone, rest] = [listeners('cluster/3'), listeners('mesh').filter((agent) => !listeners('cluster/3').includes(agent))];
   expect(textsOf(listeners('mesh'), lines())).toEqual(['one']);
 
   // A few are gone: nobody hears for them what is said meanwhile.
   let since = lines().length;
   await desk.answer({ verb: 'kill', target: 'cluster/3' });
-  const { picture, result } = await mesh.broadcast('two', unhurried());
+  const { picture, result } = await mesh.broadcast('two', generousTiming());
   expect(picture?.committed, result.recommendation).toBe(rest.length);
   expect(await desk.answer({ verb: 'heal', target: 'cluster/3' })).toMatchObject({ ok: true, data: { left: 0 } });
   await caughtUp();
@@ -82,7 +82,7 @@ test('each program is given each text once, in order, and again in a new life', 
   // What the programs of a thread remembered ends with it, also in the middle of a broadcast.
   const threads = new Set(lines().map(({ thread }) => thread));
   since = lines().length;
-  const underWay = mesh.broadcast('three', unhurried());
+  const underWay = mesh.broadcast('three', generousTiming());
   expect(await desk.answer({ verb: 'kill', target: 'host/1' })).toMatchObject({ ok: true });
   await underWay;
   await caughtUp();
@@ -105,30 +105,30 @@ test('each program is given each text once, in order, and again in a new life', 
   expect(textsOf(listeners('mesh'), lines().slice(since))).toEqual(['one, two, three']);
 });
 
-test('who is slow with a text has it once, and nobody else has it in its place', async ({ annotate }) => {
+test('a slow agent receives a broadcast once, without a hedged copy to another agent', async ({ annotate }) => {
   await annotate('waits for what slow programs miss');
   const since = lines().length;
   const slow = listeners('mesh').filter((agent) => agent % 50 === 1);
-  const { picture, result } = await mesh.broadcast('slow', unhurried());
+  const { picture, result } = await mesh.broadcast('slow', generousTiming());
   expect(result.phases[0]!.extra).toBe(0);
   expect(picture!.committed).toBe(listeners('mesh').length - slow.length);
   expect(mesh.behind).toBe(slow.length);
-  await mesh.broadcast('next', unhurried());
+  await mesh.broadcast('next', generousTiming());
   writeFileSync(join(directory, 'go-on'), '');
   await caughtUp();
   expect(textsOf(listeners('mesh'), lines().slice(since))).toEqual(['slow, next']);
 });
 
-test('a text that programs throw at ends no broadcast after it', async ({ annotate }) => {
+test('a broadcast that makes programs throw does not block later broadcasts', async ({ annotate }) => {
   await annotate('three broadcasts to a real mesh');
   const everybody = listeners('mesh').length;
   const since = lines().length;
   // More than a mesh takes: nobody knows it. A few: they go on without it.
-  const many = await mesh.broadcast('only-5', unhurried());
+  const many = await mesh.broadcast('only-5', generousTiming());
   expect([many.result.phases[0]!.status, many.picture!.committed]).toEqual(['ABORTED', 0]);
-  const few = await mesh.broadcast('only-1', unhurried());
+  const few = await mesh.broadcast('only-1', generousTiming());
   expect(few.picture!.committed).toBe(everybody - few.picture!.conflicts);
-  expect((await mesh.broadcast('last', unhurried())).picture!.committed).toBe(everybody);
+  expect((await mesh.broadcast('last', generousTiming())).picture!.committed).toBe(everybody);
   const stubborn = listeners('mesh').filter((agent) => agent % 50 === 0);
   expect(textsOf(stubborn, lines().slice(since))).toEqual(['only-5, only-1, only-1, last']);
   const { conflicts } = await mesh.conflicts({ agent: stubborn[0]! });

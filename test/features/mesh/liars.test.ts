@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { askAll } from './liars.ts';
 
-test('who lies is found by what people ask anyway, and nobody else is accused', async ({ annotate }) => {
+test('ordinary queries identify Byzantine agents without accusing honest ones', async ({ annotate }) => {
   await annotate('plays sixty questions to a whole mesh');
   const shape = { sectors: 5, clustersPerSector: 10, agentsPerCluster: 30 };
   const { found, violations } = askAll({ seed: 'lies', shape, questions: 60, isLiar: (agent) => agent % 300 === 7 });

@@ -13,7 +13,7 @@ const AGENTS = 600;
 /** How long a question waits for answers, in ms: enough on a busy machine, for nothing here is about time. */
 const WINDOW_MS = 2_000;
 
-test('agents are told, lost, healed, frozen, and known again from a backup after everything is gone', async ({ annotate }) => {
+test('a live mesh supports broadcasts, agent loss, healing, freezing and a restore from backup', async ({ annotate }) => {
   await annotate('starts two real meshes, each with a host thread and its gate');
   const mesh = await openMesh({ agents: AGENTS, home, hosts: 1, measured: false });
   const desk = new Desk(mesh);

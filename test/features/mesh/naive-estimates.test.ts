@@ -37,9 +37,9 @@ function mesh(counts: readonly number[], perCluster: number): Estimator {
   return new Estimator(registry);
 }
 const seen = { agent: 0, depthBucket: 0, units: 0, waitMs: 0, reverseMs: 10 };
-const six = (value: number): number[] => [value, value, value, value, value, value];
+const forEachClass = (value: number): number[] => [value, value, value, value, value, value];
 
-test('a one-way delay that is halved again is half of the truth: forward and reverse are kept apart', () => {
+test('estimates forward and reverse delays separately', () => {
   const measuredOneWay = 90;
   expect(measuredOneWay / 2).toBe(45);
   const estimator = mesh([10, 0, 0, 0, 0, 0], 1);
@@ -48,14 +48,14 @@ test('a one-way delay that is halved again is half of the truth: forward and rev
   expect(estimator.registry.reverseMs[0]).toBeCloseTo(12, 0);
 });
 
-test('two clocks apart make a delay negative: here it is corrected by the offset, or dropped', () => {
+test('corrects a one-way delay by the clock offset, or drops it if the offset is too uncertain', () => {
   const [sent, received] = [1_000, 960]; // 40 ms later on a clock that is 80 behind
   expect(received - sent).toBe(-40);
   expect(oneWayMs(sent, received, { offsetMs: -80, boundMs: 2 })).toBe(40);
   expect(oneWayMs(sent, received, { offsetMs: -80, boundMs: 12 })).toBeNull();
 });
 
-test('half a round trip of 10 there and 90 back is 40 off: the bound says so', () => {
+test('includes the error of an asymmetric round trip in the clock bound', () => {
   const clock = new ClockBound();
   clock.addExchange({ sent: 0, received: 10, answered: 10, returned: 100 });
   const { offsetMs, boundMs } = clock.at(100)!;
@@ -63,7 +63,7 @@ test('half a round trip of 10 there and 90 back is 40 off: the bound says so', (
   expect(boundMs).toBeGreaterThanOrEqual(40);
 });
 
-test('a deviation in ms calls every far agent unstable and gives it no confidence: ours has no unit', () => {
+test("measures instability relative to an agent's latency", () => {
   expect(seed.confidence(2.34, 1)).toBeCloseTo(0, 2);
   expect(seed.confidence(0, 1)).toBe(0.7); // of a perfect agent
   const estimator = mesh([0, 0, 10, 0, 0, 0], 1);
@@ -75,7 +75,7 @@ test('a deviation in ms calls every far agent unstable and gives it no confidenc
   expect(estimator.registry.read(0, 0).instability).toBeLessThan(0.3);
 });
 
-test('a confidence of .7 says nothing that can be checked: ours is the share of times that it holds', () => {
+test('a lead time at 90 % confidence suffices 90 % of the time', () => {
   const random = seededRandom('confidence');
   const estimator = mesh([0, 10, 0, 0, 0, 0], 1);
   const serviceMs = (): number => 40 + 30 * random.unit() + (random.chance(0.1) ? 200 : 0);
@@ -89,7 +89,7 @@ test('a confidence of .7 says nothing that can be checked: ours is the share of 
   expect(Math.abs(ready / 10_000 - 0.9)).toBeLessThan(0.02);
 });
 
-test('ten that wait make it eleven times as long in a queue, not twice: wait is added and learned', () => {
+test('learns queue wait time and adds it to the latency estimate', () => {
   expect(seed.service(1, 0, 10) / seed.service(1, 0, 0)).toBe(2);
   const estimator = mesh([0, 10, 0, 0, 0, 0], 1);
   estimator.registry.recordHeartbeat(0, 0, 10);
@@ -100,35 +100,47 @@ test('ten that wait make it eleven times as long in a queue, not twice: wait is 
   expect(Math.abs(estimator.centralMs(0, depthBucket, 0) - 570)).toBeLessThan(60);
 });
 
-test('one weight for all hides that classes differ: each learns its own curve', () => {
+test('learns the effect of payload size separately for each agent class', () => {
   expect(seed.service(0, 4, 0) / seed.service(0, 0, 0)).toBe(seed.service(3, 4, 0) / seed.service(3, 0, 0));
   const fleet = new Fleet({ sectors: 4, clustersPerSector: 10, agentsPerCluster: 30 }, 'curves');
   fleet.rounds(25, { hedge: false });
   expect(fleet.estimator.payloadFactor(0, 4)).toBeLessThan(fleet.estimator.payloadFactor(2, 4));
 });
 
-test('a person is asked before T: in no operation of milliseconds, and nobody of them is skipped', () => {
+test('does not invite human agents to an operation with a millisecond window', () => {
   expect(seed.service(HUMAN, 0, 0)).toBeGreaterThan(500); // always SKIP in a window of 500 ms
   expect(CLASS_COUNTS[HUMAN]! / 30_000).toBeCloseTo(0.067, 3);
-  const answer = planArrival(mesh([5, 0, 0, 0, 0, 5], 1), { now: 0, target: 5_000, windowMs: 10, units: six(0), tau: six(0.9) });
+  const answer = planArrival(mesh([5, 0, 0, 0, 0, 5], 1), {
+    now: 0,
+    target: 5_000,
+    windowMs: 10,
+    units: forEachClass(0),
+    tau: forEachClass(0.9),
+  });
   expect(answer.ok && answer.plan.invited.length).toBe(5);
 });
 
-test('what does not fit is skipped and then not counted: ours joins late, over everybody who was invited', () => {
+test("plans slow agents as late joiners and counts them in the quorum's denominator", () => {
   expect(seed.meanRate(75, 100 - 22)).toBeGreaterThan(0.95); // 22 were never asked
   expect(trinaryQuorum({ invited: 100, ready: 75, conflict: 0, transit: 3 }).decision).toBe('RETRY');
-  const answer = planArrival(mesh([5, 0, 5, 0, 0, 0], 1), { now: 0, target: 200, windowMs: 10, units: six(0), tau: six(0.9) });
+  const answer = planArrival(mesh([5, 0, 5, 0, 0, 0], 1), {
+    now: 0,
+    target: 200,
+    windowMs: 10,
+    units: forEachClass(0),
+    tau: forEachClass(0.9),
+  });
   expect(answer.ok && [answer.plan.invited.length, answer.plan.counts[LATE_JOIN]]).toEqual([10, 5]);
 });
 
-test('one window for three meanings: here T is chosen from the leads, and the window is what a commit may be off', () => {
-  const request = { now: 0, windowMs: 10, units: six(2), tau: six(0.95), hedge: false };
+test('chooses the target time from lead times, independently of the commit window', () => {
+  const request = { now: 0, windowMs: 10, units: forEachClass(2), tau: forEachClass(0.95), hedge: false };
   const answer = planArrival(mesh(defaultClassCounts(300), 30), { ...request, target: { share: 0.95 } });
   expect(answer.ok && answer.plan.target).toBeGreaterThan(500);
   expect(answer.ok && answer.plan.windowMs).toBe(10);
 });
 
-test('a level that waits for the one above adds its stragglers and a way back: told before T, the counts flow up meanwhile', () => {
+test('pipelined dispatch takes less than half the time of a level-by-level wave', () => {
   const random = seededRandom('tree');
   const level = (): number[] =>
     Array.from({ length: 200 }, () => 30 + 15 * random.unit() + (random.chance(0.03) ? 100 : 0)).toSorted((x, y) => x - y);
@@ -142,8 +154,14 @@ test('a level that waits for the one above adds its stragglers and a way back: t
   expect(decideBeforeT(tally, at).decision).toBe('GO');
 });
 
-test('ready early and ready late are not the same: early is parked and commits at T, late does not count', () => {
-  const answer = planArrival(mesh([5, 0, 0, 0, 0, 0], 1), { now: 0, target: 5_000, windowMs: 10, units: six(0), tau: six(0.9) });
+test('accepts an early prepare, but does not count a commit outside the window', () => {
+  const answer = planArrival(mesh([5, 0, 0, 0, 0, 0], 1), {
+    now: 0,
+    target: 5_000,
+    windowMs: 10,
+    units: forEachClass(0),
+    tau: forEachClass(0.9),
+  });
   if (!answer.ok) throw new Error(answer.reason);
   const operation = new Operation('gate', answer.plan);
   expect(operation.prepared(0, 0, 1)).toBe(true); // at any time before T
@@ -151,13 +169,19 @@ test('ready early and ready late are not the same: early is parked and commits a
   expect(operation.committed(1, 1, 5_012, 1, 0)).toBe('outside-the-window');
 });
 
-test('"no clocks are synchronised" hides whose error it is: an agent is ready only when its bound fits the window', () => {
-  const answer = planArrival(mesh([5, 0, 0, 0, 0, 0], 1), { now: 0, target: 5_000, windowMs: 10, units: six(0), tau: six(0.9) });
+test('an agent is ready only if its clock error bound fits the window', () => {
+  const answer = planArrival(mesh([5, 0, 0, 0, 0, 0], 1), {
+    now: 0,
+    target: 5_000,
+    windowMs: 10,
+    units: forEachClass(0),
+    tau: forEachClass(0.9),
+  });
   if (!answer.ok) throw new Error(answer.reason);
   expect(new Operation('bound', answer.plan).prepared(0, 0, 40)).toBe(false);
 });
 
-test('failures counted for ever trip every cluster at 1 % per operation: the breaker counts a share of a window', () => {
+test('the circuit breaker stays closed at a steady 1 % failure rate', () => {
   let [failures, tripped] = [0, 0];
   const breaker = new CircuitBreaker({
     windowMs: 600_000,
@@ -184,7 +208,7 @@ test('failures counted for ever trip every cluster at 1 % per operation: the bre
   expect(breaker.state(600_000)).toBe('closed');
 });
 
-test('the 95 % quantile of 95 % quantiles is no quantile: sketches merge to the true one', () => {
+test('merged sketches give the true 95th percentile across clusters', () => {
   const clusters = [
     Array.from({ length: 20 }, () => 10),
     Array.from({ length: 20 }, () => 10),
@@ -202,7 +226,7 @@ test('the 95 % quantile of 95 % quantiles is no quantile: sketches merge to the 
   expect(all.quantile(950_000)! / 900).toBeCloseTo(1, 1);
 });
 
-test('one parent loses a hundred times as many agents for an operation as two of different sectors', () => {
+test('a second independent parent makes an agent far less likely to be unreachable', () => {
   const truth = new LatencyModel(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 1 }), 'parents');
   const lost = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
   let [one, two] = [0, 0];
@@ -215,7 +239,7 @@ test('one parent loses a hundred times as many agents for an operation as two of
   expect(two / 200_000).toBeLessThan(0.0005);
 });
 
-test('a median with the deviation on top makes every second one late: a quantile by cost does what it says', () => {
+test('lead times from a cost-based quantile achieve the intended on-time rate', () => {
   const fleet = new Fleet({ sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 }, 'small');
   fleet.rounds(30);
   const { invited, hits, extra, seedHits, ungatedHits, prepared, live } = fleet.rounds(10);
@@ -227,7 +251,7 @@ test('a median with the deviation on top makes every second one late: a quantile
   expect(ungatedHits / invited).toBeLessThan(0.6);
 });
 
-test('95 % of 30,000 is always or never reached by independent slots: lost sectors decide, and the tally shows each', () => {
+test('losing 6 of 100 sectors fails a 95 % quorum', () => {
   const deviation = Math.sqrt(30_000 * 0.95 * 0.05) / 30_000;
   expect(deviation).toBeLessThan(0.0014);
   // Six of a hundred sectors gone: not enough, however good the rest is.

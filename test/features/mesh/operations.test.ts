@@ -34,7 +34,7 @@ function results(
   return said;
 }
 
-test('everybody is ready at a T that was chosen, and the result says so over all who were invited', () => {
+test('an operation with an automatic target time succeeds and reports on all invited agents', () => {
   const [first, second] = results([
     { strategy: 'pipelined' },
     { strategy: 'gather', where: { sectors: [3, 4] }, verb: 'observe' },
@@ -45,7 +45,7 @@ test('everybody is ready at a T that was chosen, and the result says so over all
   expect(second!.answers).toEqual([{ answer: 'c0ffee', count: second!.phases[0]!.ready, example: expect.any(Number) }]);
 });
 
-test('what cannot be done is answered at once, with what to do instead', () => {
+test('an impossible operation is refused immediately with a remedy', () => {
   const answers = results([
     { strategy: 'gather', target: 1 },
     { strategy: 'gather', target: 1_800_000_000_000 + 86_400_000 },
@@ -65,7 +65,7 @@ test('what cannot be done is answered at once, with what to do instead', () => {
   ]);
 });
 
-test('what an operator changes is read at the orchestrator within a second, whenever it is said', () => {
+test("an operator's change shows in the orchestrator's status within a second", () => {
   const took: number[] = [];
   runMesh({
     seed: 'reads',
@@ -90,7 +90,7 @@ test('what an operator changes is read at the orchestrator within a second, when
   expect(Math.max(...took)).toBeLessThanOrEqual(1_000);
 });
 
-test('time-outs are doubled while a tenth of the agents is gone', () => {
+test('timeouts double while a tenth of the agents are offline', () => {
   const waits: number[] = [];
   runMesh({
     seed: 'patience',
@@ -116,7 +116,7 @@ test('time-outs are doubled while a tenth of the agents is gone', () => {
   expect(waits[1]! / waits[0]!).toBeGreaterThan(1.8);
 });
 
-test('an agent on a machine of its own is heard, and nobody speaks for another one', () => {
+test("a remote agent's heartbeat is accepted only for that agent", () => {
   const heard: unknown[] = [];
   const impedance = {
     agent_class: 'A',
@@ -164,7 +164,7 @@ test('an agent on a machine of its own is heard, and nobody speaks for another o
   ]);
 });
 
-test('what waited in vain is told what would begin now, also where it is for many', () => {
+test('an operation that times out waiting in a degraded mesh recommends a priority and size that would run', () => {
   const advice: string[] = [];
   runMesh({
     seed: 'advice',
@@ -191,7 +191,7 @@ test('what waited in vain is told what would begin now, also where it is for man
   ]);
 });
 
-test('where more than a few cannot, nobody does it, and the result says that and nothing else', () => {
+test('an operation that a tenth of the agents reject is aborted with no commits', () => {
   const conflict = { type: 'DATA_CONTRADICTION', extent: 1, expected: 'a', received: 'b', context: 0 } as const;
   const work: MeshFaultHooks['work'] = (agent, _, into) => void (into.conflict = agent % 10 === 0 ? conflict : null);
   const [told] = results([{ strategy: 'pipelined', verb: 'sync' }], { calm: true, plant: { work } });
@@ -200,7 +200,7 @@ test('where more than a few cannot, nobody does it, and the result says that and
   expect(recommendation).toMatch(/^\d+ of \d+ agents rejected it; see `skein mesh conflicts`$/);
 });
 
-test('a task takes as long as it takes, is done once, and its answer is the result', () => {
+test('a slow task runs once and returns its answer', () => {
   const told: number[] = [];
   const work: MeshFaultHooks['work'] = (agent, { verb }, into) => {
     if (verb !== 'act') return;
@@ -217,7 +217,7 @@ test('a task takes as long as it takes, is done once, and its answer is the resu
   expect(told).toHaveLength(3);
 });
 
-test('tasks that are given together are done by several', () => {
+test('concurrent tasks go to different agents', () => {
   const told = new Set<number>();
   runMesh({
     seed: 'together',
@@ -234,7 +234,7 @@ test('tasks that are given together are done by several', () => {
   expect(told.size).toBe(9);
 });
 
-test('whoever dies at a task ends it at once', () => {
+test('a task ends promptly when its agent dies', () => {
   let said: mesh.Result | null = null;
   runMesh({
     seed: 'dies',
@@ -251,7 +251,7 @@ test('whoever dies at a task ends it at once', () => {
   expect(said!.took_ms).toBeLessThan(6_000);
 });
 
-test('whoever is at something for seconds is no failure, and no breaker opens', () => {
+test('agents that are busy for seconds do not open a circuit breaker', () => {
   const work: MeshFaultHooks['work'] = (_, { operation }, into) =>
     void (into.serviceUs += operation === 'slow#0' ? 10_000_000 : 0);
   const begins = [{ operation: 'slow' }, {}, {}].map((each) => ({ strategy: 'pipelined' as const, ...each }));
@@ -260,7 +260,7 @@ test('whoever is at something for seconds is no failure, and no breaker opens', 
   expect(next).toMatchObject({ status: 'SUCCESS', phases: [{ committed: next!.phases[0]!.invited }] });
 });
 
-test('who died before T did nothing, and nobody says that it did', () => {
+test('agents that die before the target time are reported as offline', () => {
   let said: mesh.Result | null = null;
   runMesh({
     seed: 'gone',
@@ -280,7 +280,7 @@ test('who died before T did nothing, and nobody says that it did', () => {
   });
 });
 
-test('what nobody can do is refused at once', () => {
+test('an operation that needs an unavailable capability is refused immediately', () => {
   const needs = [{ capability: 'flying' }];
   const answers = results([
     { strategy: 'direct', needs },
@@ -291,7 +291,7 @@ test('what nobody can do is refused at once', () => {
     expect([status, recommendation.split(';')[0], took]).toEqual(['REFUSED', 'no agent has the capability flying', 0]);
 });
 
-test('people are not asked in milliseconds, and who asks them hears how', () => {
+test('a timed operation that addresses human agents is refused', () => {
   const person = 299; // class F comes last
   const answers = results([
     { strategy: 'direct', where: { classes: ['F'] } },
@@ -301,7 +301,7 @@ test('people are not asked in milliseconds, and who asks them hears how', () => 
     expect([status, recommendation]).toEqual(['REFUSED', expect.stringContaining('are people and cannot join timed operations')]);
 });
 
-test('how early agents are told follows from what being late costs', () => {
+test('the lead time quantile follows from the cost of being late', () => {
   const taus: number[] = [];
   results([{ strategy: 'pipelined' }, { strategy: 'pipelined', late_cost: 9 }], {
     regions: 1,
@@ -319,7 +319,7 @@ test('how early agents are told follows from what being late costs', () => {
   expect(taus).toEqual([970, 900]);
 });
 
-test('an operation costs its root 256 bytes and the payload, also where T slides', () => {
+test('an operation costs the root 256 bytes plus the payload, even if its target time is postponed', () => {
   const cost = new RootCost();
   const names = Array.from({ length: 12 }, (_, i) => `sync-0123456789${i.toString(16).padStart(2, '0')}`);
   const slides = new Map<string, number>();
@@ -354,7 +354,7 @@ test('an operation costs its root 256 bytes and the payload, also where T slides
   expect(Math.max(...said)).toBeLessThanOrEqual(256);
 });
 
-test('T also slides where the root wakes late, as on a busy machine', () => {
+test('the target time is postponed even if the root wakes late', () => {
   const names = Array.from({ length: 12 }, (_, i) => `sync-${i}`);
   const said = results(
     names.map((operation) => ({ strategy: 'pipelined', operation })),
@@ -374,7 +374,7 @@ test('T also slides where the root wakes late, as on a busy machine', () => {
   expect(said.map(({ status }) => status)).not.toContain('ABORTED');
 });
 
-test('a commit whose report was lost is asked for again, and counted', () => {
+test('a lost commit report is requested again and counted', () => {
   let said: mesh.Result[] = [];
   const { world } = runMesh({
     seed: 'lossy',

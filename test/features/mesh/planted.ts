@@ -5,7 +5,7 @@ import type { Draft, Effects, Actor } from '../../../src/core/ports/index.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, seed: number, plant: MeshFaultHooks])[] = [
   [
-    'hosts that say T whenever they committed',
+    'hosts that report the target time instead of their commit time',
     'honest',
     5,
     {
@@ -17,7 +17,7 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
     },
   ],
   [
-    'a coordinator that hears of no new T and says it did',
+    'a coordinator that acknowledges but ignores a new target time',
     'honest',
     1,
     {
@@ -43,8 +43,8 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
       }),
     },
   ],
-  ['a log that is not written down', 'log', 9, { room: (room) => around(room, forgetting('conflict')) }],
-  ['an orchestrator that writes no run down', 'answered', 2, { room: (room) => around(room, forgetting('run')) }],
+  ['a conflict log that is not persisted', 'log', 9, { room: (room) => around(room, forgetting('conflict')) }],
+  ['an orchestrator that does not persist its operations', 'answered', 2, { room: (room) => around(room, forgetting('run')) }],
 ];
 
 /** The same room with other effects, and deaf to one kind of message. */

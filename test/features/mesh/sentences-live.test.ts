@@ -26,7 +26,7 @@ async function withModel(...script) {
   return { sent: server.sent, say: talk(new Desk(mesh, { model: 'openai-compatible/test', baseUrl: server.url })) };
 }
 
-test('an exception spares its sector, and the answer is labelled synthetic', async () => {
+test('a command skips the sector that it excepts, and labels its answer as synthetic', async () => {
   const say = talk(new Desk(mesh));
   expect(await say('freeze everything except sector 1')).toMatchObject({
     synthetic: true,

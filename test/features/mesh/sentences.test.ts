@@ -22,7 +22,7 @@ test.each([
   expect(meaningOf(sentence)).toBe(meaning);
 });
 
-test('a negation or an unknown qualifier never leaves a change or a confirmation as it was', () => {
+test('a negation or an unknown qualifier is never ignored in a command or a confirmation', () => {
   const changes = UNDERSTOOD.map(([sentence]) => sentence).filter((sentence) => parseSentence(sentence).calls.some(isChange));
   const known = [
     'not',
@@ -63,7 +63,7 @@ test('a refusal names its cause and the nearest commands, without guessing a tar
   expect(nearestCommands('stop the mesh')).toEqual(['skein halt TARGET', 'skein mesh down']);
 });
 
-test('a list of targets names every one', () => {
+test('a list of targets is parsed completely', () => {
   const sectors = (...numbers) => listTargets(numbers.map((number) => `sector/${number}`));
   expect(sectors(0, 2, 3, 4, 5, 7, 8)).toBe('sector/0, sector/2 to sector/5, sector/7, sector/8');
   expect(listTargets(['class/A', 'class/B', 'agent/1'])).toBe('class/A, class/B, agent/1');

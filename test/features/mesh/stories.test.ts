@@ -5,7 +5,7 @@ import { tell } from './stories.ts';
 
 const directory = new URL('./scenarios/', import.meta.url);
 
-it.each(readdirSync(directory))('the story of %s goes as it is told', (file) => {
+it.each(readdirSync(directory))('the scenario %s matches its recorded transcript', (file) => {
   const path = new URL(file, directory);
   const written = readFileSync(path, 'utf8');
   const told = tell(written);

@@ -6,12 +6,12 @@ import { tiered } from '../../seeds.ts';
 
 const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(1, 3));
 
-describe('a mesh in a storm', () => {
-  it('answers every operation, invents no commit, does none twice and loses no conflict', () => {
+describe('a mesh under random faults', () => {
+  it('answers every operation, with no false or duplicate commit and no lost conflict', () => {
     for (let seed = 0; seed < SEEDS; seed++) expect(storm(String(seed)).findings, `seed ${seed}`).toEqual([]);
   });
 
-  it.each(PLANTED)('is found out with %s', (_, checker, seed, plant) => {
+  it.each(PLANTED)('fails the checker with %s', (_, checker, seed, plant) => {
     expect(storm(String(seed), plant).findings.filter((each) => each.startsWith(checker))).not.toEqual([]);
   });
 });

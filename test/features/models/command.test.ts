@@ -6,7 +6,7 @@ import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { modelsLine } from '../../../src/surfaces/cli/commands/models.ts';
 import { typedHere } from '../run/process.ts';
 
-it('says what is wrong with the addresses of model servers before it listens', async () => {
+it('rejects invalid model server addresses before it listens', async () => {
   const taken = createServer().listen(0, '127.0.0.1');
   await new Promise((resolve) => taken.once('listening', resolve));
   const { port } = taken.address() as AddressInfo;
@@ -34,7 +34,7 @@ it('says what is wrong with the addresses of model servers before it listens', a
   taken.close();
 });
 
-it('shows in one line who is down and what was saved', () => {
+it('summarizes unavailable servers and cache savings in one line', () => {
   const server = (name: string, more: Partial<ModelServer> = {}): ModelServer => ({
     server: name,
     state: 'up',

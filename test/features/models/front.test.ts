@@ -17,7 +17,7 @@ async function servers(...scripts: readonly (readonly Script[])[]): Promise<Endp
   return all;
 }
 
-async function front(urls: readonly string[], more: Partial<ModelsOptions> = {}): Promise<ModelServers> {
+async function startProxy(urls: readonly string[], more: Partial<ModelsOptions> = {}): Promise<ModelServers> {
   const models = await openModels({
     servers: urls.map((url) => new URL(url)),
     port: 0,
@@ -43,10 +43,10 @@ function ask(models: ModelServers, body: unknown, more: RequestInit = {}): Promi
 
 const LONG = 'The rules of this repository, which every agent reads first. '.repeat(200);
 
-describe('several model servers as one', () => {
-  it('passes on request, key and stream as they are, tool calls included', async () => {
+describe('the proxy for several model servers', () => {
+  it('forwards the request, API key and stream unchanged, including tool calls', async () => {
     const [direct, behind] = await servers([calls(['edit', { path: 'a.ts' }])], [calls(['edit', { path: 'a.ts' }])]);
-    const models = await front([behind!.url]);
+    const models = await startProxy([behind!.url]);
     const body = chat('Mend it', {
       tools: [{ type: 'function', function: { name: 'edit' } }],
       temperature: 0.2,
@@ -60,9 +60,9 @@ describe('several model servers as one', () => {
     expect(behind!.sent).toEqual([{ authorization: 'Bearer sk-someone', body }]);
   });
 
-  it('sends what begins alike to one server, and others elsewhere', async () => {
+  it('routes prompts with a shared prefix to one server, and others elsewhere', async () => {
     const all = await servers([says('one')], [says('two')]);
-    const models = await front(all.map(({ url }) => url));
+    const models = await startProxy(all.map(({ url }) => url));
     const at = async (content: string): Promise<string | null> => {
       const answer = await ask(models, chat(content));
       await answer.text();
@@ -73,10 +73,10 @@ describe('several model servers as one', () => {
     expect([await at(`${LONG} Task 2`), await at(`${LONG} Task 3`)]).toEqual([first, first]);
   });
 
-  it('counts the tokens that servers say they had, and says what it expects where they do not', async () => {
+  it('counts the cached tokens that servers report, and estimates unreported ones', async () => {
     const usage = { prompt_tokens: 1000, completion_tokens: 5, prompt_tokens_details: { cached_tokens: 960 } };
     const [saying] = await servers([says('"prompt_tokens": 7', usage), says('ok', { prompt_tokens: 1000 }), says('ok', null)]);
-    const models = await front([saying!.url]);
+    const models = await startProxy([saying!.url]);
     for (let i = 0; i < 3; i++) await (await ask(models, chat(LONG))).text();
     expect(models.servers()[0]).toMatchObject({
       done: 3,
@@ -101,12 +101,12 @@ describe('several model servers as one', () => {
     ['messages', { system: 'a', messages: [] }, { usage: { input_tokens: 26, cache_read_input_tokens: 64 } }, 90, 64],
     ['embeddings', { input: ['a', 'b'] }, { data: [], usage: { prompt_tokens: 90 } }, 90, 0],
     ['completions', { prompt: 'a' }, { usage: { prompt_tokens: 90, prompt_tokens_details: null } }, 90, 0],
-  ])('passes on /v1/%s, and reads its count', async (path, body, answer, prompt, cached) => {
+  ])('forwards /v1/%s and reads its token usage', async (path, body, answer, prompt, cached) => {
     const url = await serving((request, response) => {
       if (request.method === 'POST') response.setHeader('x-path', request.url!);
       response.end(JSON.stringify(request.method === 'POST' ? answer : { data: [] }));
     });
-    const models = await front([`${url}/v1/`]);
+    const models = await startProxy([`${url}/v1/`]);
     const answered = await fetch(`${models.address}/v1/${path}?beta=true`, {
       method: 'POST',
       body: JSON.stringify({ model: 'm', ...body }),
@@ -115,13 +115,13 @@ describe('several model servers as one', () => {
     expect(models.servers()[0]).toMatchObject({ done: 1, promptTokens: prompt, cachedTokens: cached });
   });
 
-  it('lists the models of all of them, and asks for one where it is', async () => {
+  it("lists all servers' models and routes each request to a server that has its model", async () => {
     const listing = (id: string): Promise<string> =>
       serving((request, response) => {
         if (request.method === 'GET') return void response.end(JSON.stringify({ data: [{ id }, { id: 'both' }] }));
         response.end(JSON.stringify({ from: id }));
       });
-    const models = await front(await Promise.all([listing('a'), listing('b')]));
+    const models = await startProxy(await Promise.all([listing('a'), listing('b')]));
     const list = (await (await fetch(`${models.address}/v1/models`)).json()) as { data: { id: string }[] };
     expect(list.data.map(({ id }) => id)).toEqual(['a', 'both', 'b']);
     for (const model of ['b', 'a', 'b'])
@@ -133,31 +133,31 @@ describe('a model server that fails', () => {
   it.each<[string, Script]>([
     ['answers 500', fails(500)],
     ['answers 429', fails(429, { 'retry-after': '20' })],
-    ['dies before its first word', (response) => response.destroy()],
+    ['dies before its first token', (response) => response.destroy()],
   ])('is replaced by another one when it %s', async (_, script) => {
     const all = await servers([script], [says('mended')]);
-    const models = await front(all.map(({ url }) => url));
+    const models = await startProxy(all.map(({ url }) => url));
     const answers = await Promise.all([ask(models, chat('one')), ask(models, chat('two'))]);
     expect(answers.map(({ status }) => status)).toEqual([200, 200]);
     expect(all[0]!.sent.length).toBeGreaterThan(0);
   });
 
-  it('is not replaced in the middle of an answer: that breaks off, and nobody hears two beginnings', async () => {
+  it('is not replaced in mid-response, so the stream ends instead of restarting', async () => {
     const all = await servers([breaksOff], [breaksOff]);
-    const models = await front(all.map(({ url }) => url));
+    const models = await startProxy(all.map(({ url }) => url));
     await expect(ask(models, chat('x')).then((answer) => answer.text())).rejects.toThrow('terminated');
     expect(all.flatMap(({ sent }) => sent)).toHaveLength(1);
   });
 
-  it('has its own words passed on when nobody else can answer', async () => {
+  it('has its error forwarded when no other server can answer', async () => {
     const [only] = await servers([fails(429, { 'retry-after': '7' })]);
-    const models = await front([only!.url]);
+    const models = await startProxy([only!.url]);
     const answer = await ask(models, chat('x'));
     expect([answer.status, answer.headers.get('retry-after')]).toEqual([429, '7']);
     expect(await answer.json()).toMatchObject({ error: { message: expect.stringContaining('status 429') } });
   });
 
-  it('is found when it is silent, and what it had goes to another one', async () => {
+  it('has its requests moved to another server when it stops responding', async () => {
     let isSilent = false;
     let asked = (): void => {};
     const silent = await serving((request, response) => {
@@ -173,13 +173,13 @@ describe('a model server that fails', () => {
         realFetch(url, isSilent && new URL(url).port === new URL(silent).port ? init : { ...init, signal: null }),
       );
     onTestFinished(() => patient.mockRestore());
-    const models = await front([silent], { lookMs: 50 });
+    const models = await startProxy([silent], { lookMs: 50 });
     const taken = new Promise<void>((resolve) => (asked = resolve));
     const alone = ask(models, chat('x'));
     await taken;
     expect((await alone).status).toBe(502);
     isSilent = false;
-    const both = await front([silent, other!.url], { lookMs: 400 });
+    const both = await startProxy([silent, other!.url], { lookMs: 400 });
     const answers = await Promise.all([ask(both, chat('x')), ask(both, chat('y'))]);
     expect(await Promise.all(answers.map((answer) => answer.text()))).toEqual([
       expect.stringContaining('here'),
@@ -187,10 +187,10 @@ describe('a model server that fails', () => {
     ]);
   });
 
-  it('answers at once that nobody is there', async () => {
+  it('causes an immediate error if no server is available', async () => {
     const gone = await endpoint(says(''));
     await gone.close();
-    const models = await front([gone.url]);
+    const models = await startProxy([gone.url]);
     const answer = await ask(models, chat('x'));
     expect([answer.status, await answer.json()]).toEqual([
       503,
@@ -200,13 +200,13 @@ describe('a model server that fails', () => {
   });
 });
 
-describe('a front that is stopped', () => {
-  it('finishes what it has, and takes nothing new', async () => {
+describe('a proxy that is shutting down', () => {
+  it('finishes running requests and refuses new ones', async () => {
     let finish = (): void => {};
     let arrived = (): void => {};
     const taken = new Promise<void>((resolve) => (arrived = resolve));
     const [server] = await servers([(response, sent) => [(finish = () => says('whole')(response, sent)), arrived()]]);
-    const models = await front([server!.url]);
+    const models = await startProxy([server!.url]);
     const answer = ask(models, chat('x'));
     await taken;
     const drained = models.drain();
@@ -218,7 +218,7 @@ describe('a front that is stopped', () => {
 });
 
 describe('a caller', () => {
-  it('who goes away ends the work of the server', async () => {
+  it('that disconnects cancels its request on the server', async () => {
     const [slow] = await servers([
       (response, sent) => {
         hangs(response, sent);
@@ -227,7 +227,7 @@ describe('a caller', () => {
     ]);
     let left = (): void => {};
     const ended = new Promise<void>((resolve) => (left = resolve));
-    const models = await front([slow!.url]);
+    const models = await startProxy([slow!.url]);
     const going = new AbortController();
     const answer = await ask(models, chat('x'), { signal: going.signal });
     expect(answer.status).toBe(200);
@@ -236,11 +236,11 @@ describe('a caller', () => {
     await expect.poll(() => models.servers()[0]).toMatchObject({ left: 1, running: 0 });
   });
 
-  it('waits while the servers are full, and is answered in turn', async () => {
+  it('is queued while the servers are full, and served in order', async () => {
     const held: (() => void)[] = [];
     let arrived = (): void => {};
     const [narrow] = await servers([(response, sent) => [held.push(() => says('ok')(response, sent)), arrived()]]);
-    const models = await front([narrow!.url], { atOnce: 1 });
+    const models = await startProxy([narrow!.url], { atOnce: 1 });
     const first = new Promise<void>((resolve) => (arrived = resolve));
     const answers = [ask(models, chat('a'))];
     await first;
@@ -254,9 +254,9 @@ describe('a caller', () => {
     expect((await Promise.all(answers)).map(({ status }) => status)).toEqual([200, 200]);
   });
 
-  it('hears that a request is too large also when it listens only after it has sent all of it', async () => {
+  it('gets the error for an oversized request even if it reads only after sending', async () => {
     const [server] = await servers([says('ok')]);
-    const models = await front([server!.url]);
+    const models = await startProxy([server!.url]);
     const body = Buffer.alloc(64 * 2 ** 20);
     const caller = connect(Number(new URL(models.address).port), '127.0.0.1').on('error', () => {});
     caller.write(`POST /v1/completions HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n`);
@@ -266,9 +266,9 @@ describe('a caller', () => {
     caller.destroy();
   });
 
-  it('is refused with too large a request, one that is no JSON, an unknown path, or from a page in a browser', async () => {
+  it('is refused for an oversized or non-JSON request, an unknown path or a browser origin', async () => {
     const [server] = await servers([says('ok')]);
-    const models = await front([server!.url]);
+    const models = await startProxy([server!.url]);
     const status = async (path: string, body: string, headers: Record<string, string> = {}): Promise<number> =>
       (await fetch(models.address + path, { method: 'POST', body, headers })).status;
     expect(await status('/v1/chat/completions', 'no')).toBe(400);

@@ -11,9 +11,7 @@ afterEach(() => {
   return Promise.all(servers.map((server) => server.close()));
 });
 
-it('a model agent lands its work through the address of several servers, and its key stays between them', async ({
-  annotate,
-}) => {
+it('a model agent lands its change through the proxy, which forwards its API key without printing it', async ({ annotate }) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('models', { 'sum.js': CALCULATOR['sum.js']! });
   const answers = [calls(['edit', { path: 'sum.js', old: 'teh', new: 'the' }]), says('Corrected the typo.')];
@@ -43,7 +41,7 @@ it('a model agent lands its work through the address of several servers, and its
   expect(out + err).not.toContain(KEY);
 });
 
-it('a model agent names itself, and bids for the tasks on the critical path', async ({ annotate }) => {
+it('a model agent identifies itself to the proxy and bids for tasks on the critical path', async ({ annotate }) => {
   await annotate('starts a warden, checks and three agents');
   const top = repository('models', {
     'tasks.md': '- [ ] First (id: first)\n- [ ] Second (id: second, needs: first)\n- [ ] Aside (id: aside)\n',

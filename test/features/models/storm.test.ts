@@ -4,10 +4,10 @@ import { type Routing, storm } from './storm.ts';
 
 const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 30);
 
-type Real = Parameters<NonNullable<Parameters<typeof storm>[1]>>[0];
+type RealRouter = Parameters<NonNullable<Parameters<typeof storm>[1]>>[0];
 
 /** The router with some of its methods replaced. */
-function but(router: Real, wrong: Partial<Routing>): Routing {
+function withOverrides(router: RealRouter, wrong: Partial<Routing>): Routing {
   return {
     enqueue: (call) => router.enqueue(call),
     next: (now) => router.next(now),
@@ -23,9 +23,9 @@ function but(router: Real, wrong: Partial<Routing>): Routing {
 }
 
 /** Says again what was to be done a while ago. */
-function late(router: Real): Routing {
-  const cuts: (readonly [at: number, step: NonNullable<ReturnType<Real['next']>>])[] = [];
-  return but(router, {
+function withStaleActions(router: RealRouter): Routing {
+  const cuts: (readonly [at: number, step: NonNullable<ReturnType<RealRouter['next']>>])[] = [];
+  return withOverrides(router, {
     next(now) {
       if ((cuts[0]?.[0] ?? Infinity) < now) return cuts.shift()![1];
       const step = router.next(now);
@@ -35,28 +35,33 @@ function late(router: Real): Routing {
   });
 }
 
-const PLANTED: readonly (readonly [bug: string, rule: string, plant: (router: Real) => Routing])[] = [
-  ['does not hear that an answer began', 'twice', (router) => but(router, { begun: () => {} })],
+const PLANTED: readonly (readonly [bug: string, rule: string, plant: (router: RealRouter) => Routing])[] = [
+  ['ignores the start of a response', 'twice', (router) => withOverrides(router, { begun: () => {} })],
   [
-    'forgets who went away',
+    'ignores a caller that disconnects',
     'leaked',
-    (router) => but(router, { ended: (call, end, now, restMs) => end !== 'left' && router.ended(call, end, now, restMs) }),
+    (router) =>
+      withOverrides(router, { ended: (call, end, now, restMs) => end !== 'left' && router.ended(call, end, now, restMs) }),
   ],
-  ['lets nobody rest', 'no rest', (router) => but(router, { ended: (call, end, now) => router.ended(call, end, now, 0) })],
-  ['cuts who is with another server by now', 'miscut', late],
   [
-    'never hears that a server is back',
+    'gives a failed server no cooldown',
+    'no rest',
+    (router) => withOverrides(router, { ended: (call, end, now) => router.ended(call, end, now, 0) }),
+  ],
+  ['aborts a request that has moved to another server', 'miscut', withStaleActions],
+  [
+    'ignores that a server has recovered',
     'needless',
     (router) =>
-      but(router, {
+      withOverrides(router, {
         recordHealthCheck: (server, answered, models, now) =>
           void (answered && now > 0 ? null : router.recordHealthCheck(server, answered, models, now)),
       }),
   ],
 ];
 
-describe('a router in a storm', () => {
-  it('brings each request to one end, floods nobody, and refuses nobody while a server is well', { timeout: 600_000 }, () => {
+describe('a router under random faults', () => {
+  it('ends each request once, without overloading a server or refusing while one is healthy', { timeout: 600_000 }, () => {
     const all: Record<string, number> = {};
     for (let seed = 0; seed < SEEDS; seed++) {
       const { broken, ended } = storm(String(seed));
@@ -67,7 +72,7 @@ describe('a router in a storm', () => {
     expect(Object.keys(all).toSorted()).toEqual(expect.arrayContaining(['done', 'failed', 'left']));
   });
 
-  it.each(PLANTED)('is found out when it %s', (_, rule, plant) => {
+  it.each(PLANTED)('fails the checker when it %s', (_, rule, plant) => {
     expect(['0', '1', '2'].flatMap((seed) => storm(seed, plant).broken).join('\n')).toContain(`${rule}: `);
   });
 });

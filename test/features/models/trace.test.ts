@@ -9,7 +9,7 @@ const trace = join(process.env['SKEIN_VECTORS'] ?? '', 'traces/mooncake-conversa
 const CACHE_BLOCKS = 6_000;
 
 it.skipIf(!existsSync(trace))(
-  'conversations of SKEIN_VECTORS/traces get their first word soonest by queue and unread prompt',
+  'conversations of SKEIN_VECTORS/traces have the lowest time to first token with cache-aware routing',
   () => {
     const requests = conversations(trace).slice(0, 4_000);
     const by = (rule: (replicas: readonly Replica[]) => Policy): Outcome => {

@@ -32,7 +32,7 @@ const apply = (base, onto, change, more = {}) =>
   applyChange(io, options, { base, onto, change, attributes: root, combines: 'all', ...more });
 
 /** Two changes of one file from the same base. */
-async function meet(path, [before, ours, theirs], more) {
+async function mergeChanges(path, [before, ours, theirs], more) {
   const base = await commit(root, { [path]: before });
   const applied = await apply(base, await commit(base, { [path]: ours }), await commit(base, { [path]: theirs }), more);
   return { ...applied, text: read(applied.tree, path).replaceAll(/ [0-9a-f]{40}/g, '') };
@@ -65,16 +65,16 @@ describe('two insertions at one place', () => {
     ['an entry that both have', 'a.md', ['x\n', 'x\n- a\n- b\n', 'x\n- b\n- c\n'], 'x\n- a\n- b\n- c\n'],
     ['a changelog that both create', 'ü b.md', [null, '# C\n- a\n', '# C\n- b\n'], '# C\n- a\n- b\n'],
   ])('are both kept: %s', async (_, path, versions, text) => {
-    expect(await meet(path, versions)).toMatchObject({ text, conflicts: [], combined: [path] });
+    expect(await mergeChanges(path, versions)).toMatchObject({ text, conflicts: [], combined: [path] });
   });
 
-  it('are marked whole if code may not be combined', async () => {
-    const { text } = await meet('a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], { combines: 'prose' });
+  it('get conflict markers around both if code may not be combined', async () => {
+    const { text } = await mergeChanges('a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], { combines: 'prose' });
     expect(text).toBe('x\n<<<<<<<\nf {\n}\n=======\ng {\n}\n>>>>>>>\n');
   });
 
   it('become two files if both sides create one test file', async () => {
-    const { tree, text } = await meet('a.test.js', [null, "test('a');\n", "test('b');\n"]);
+    const { tree, text } = await mergeChanges('a.test.js', [null, "test('a');\n", "test('b');\n"]);
     expect(text).toBe("test('a');\n");
     expect(read(tree, 'a-2.test.js')).toBe("test('b');\n");
   });
@@ -89,11 +89,11 @@ it.each([
   ['distant edits of a file that must not be merged', 'a.lock', ['1\n2\n3\n', 'a\n2\n3\n', '1\n2\nb\n']],
   ['a file with a custom driver', 'a.own', ['x\n', 'y\n', 'z\n']],
 ])('reports a conflict for %s', async (_, path, versions) => {
-  expect((await meet(path, versions)).conflicts).toEqual([path]);
+  expect((await mergeChanges(path, versions)).conflicts).toEqual([path]);
 });
 
 it("follows the base's union driver, and not one that a change adds", async () => {
-  expect(await meet('dir/a.list', ['x\n', 'y\n', 'z\n'])).toMatchObject({ text: 'y\nz\n', conflicts: [], combined: [] });
+  expect(await mergeChanges('dir/a.list', ['x\n', 'y\n', 'z\n'])).toMatchObject({ text: 'y\nz\n', conflicts: [], combined: [] });
   const base = await commit(root, { a: 'x\n', '.gitattributes': 'a merge=union\n' });
   expect((await apply(base, await commit(base, { a: 'y\n' }), await commit(base, { a: 'z\n' }))).conflicts).toEqual(['a']);
 });

@@ -19,7 +19,7 @@ const agents = (commands: Readonly<Record<string, string>>, more: Partial<AgentC
   Object.entries(commands).map(([name, command]) => ({ ...shell(name, command), ...more }));
 
 /** One task for each agent, under its name. */
-function oneEach(top: string, commands: Readonly<Record<string, string>>, over: Partial<RunRequest> = {}): RunRequest {
+function oneTaskPerAgent(top: string, commands: Readonly<Record<string, string>>, over: Partial<RunRequest> = {}): RunRequest {
   const file = join(dirname(top), `${Object.keys(commands).join(' ').slice(0, 60)}.md`); // two runs may begin at once
   writeFileSync(
     file,
@@ -43,7 +43,7 @@ async function started(fleet: Fleet, wish: RunRequest): Promise<LiveRun> {
 }
 
 /** Settles with the first view that fits. */
-const sees = (live: LiveRun, fits: (view: RunView) => boolean): Promise<RunView> =>
+const waitForView = (live: LiveRun, fits: (view: RunView) => boolean): Promise<RunView> =>
   new Promise((resolve) => {
     const stop = live.onChange((view) => {
       if (!fits(view)) return;
@@ -58,14 +58,14 @@ const rulesOf = (view: RunView, id: string): string[] =>
 /** What \`skein run\` would exit with, and why. */
 const exit = (view: RunView): ReturnType<typeof exitStatus> => exitStatus(view, { failOnOpen: false, interrupted: false });
 /** What the agent of a task was told, and with it whoever reads the run. */
-const toldTo = (view: RunView, id: string): string => taskOf(view, id).attempts[0]!.failure;
+const failureFeedback = (view: RunView, id: string): string => taskOf(view, id).attempts[0]!.failure;
 const landedOn = (top: string, branch: string): string[] =>
   git(top, 'log', '--format=%s', `main..${branch}`)
     .split('\n')
     .filter((subject) => subject !== '')
     .toSorted();
 
-describe('a repository with everything in it, in a path with spaces and letters of any alphabet', () => {
+describe('a repository with many git features, in a path with spaces and Unicode', () => {
   let top: string;
   let view: RunView;
   let notes: readonly string[];
@@ -93,7 +93,7 @@ describe('a repository with everything in it, in a path with spaces and letters 
     writeFileSync(join(top, 'a.txt'), 'somebody is editing a\n');
     base = git(top, 'rev-parse', 'HEAD');
     const fleet = await fleetOf(top);
-    const wish = oneEach(top, {
+    const wish = oneTaskPerAgent(top, {
       base: 'git rev-parse HEAD > base.txt; sleep 0.4',
       unicode: 'echo two >> "src/größe 名前.txt"; echo new > "neue Datei ☂.txt"',
       sparse: 'cat "left out/far.txt" > seen.txt; test -L loop && test -L here && test -d module',
@@ -102,7 +102,7 @@ describe('a repository with everything in it, in a path with spaces and letters 
     ({ notes } = ready);
     const live = await fleet.start(ready);
     if (!live.ok) throw new Error(live.problem.what);
-    await sees(live.value, ({ tasks }) => tasks.some(({ state }) => state === 'working'));
+    await waitForView(live.value, ({ tasks }) => tasks.some(({ state }) => state === 'working'));
     writeFileSync(join(top, 'mine.txt'), 'mine\n');
     git(top, 'add', 'mine.txt');
     git(top, 'commit', '-q', '-m', 'mine', 'mine.txt');
@@ -111,12 +111,12 @@ describe('a repository with everything in it, in a path with spaces and letters 
     meanwhile = await live.value.meanwhile();
   }, 60_000);
 
-  it('silent base: agents stand on HEAD as it was at the start, though origin/main is another and main moves meanwhile', () => {
+  it('bases agents on the initial HEAD, although origin/main differs and main moves', () => {
     expect(git(top, 'show', 'skein/1:base.txt')).toBe(base);
     expect(git(top, 'merge-base', 'skein/1', 'main')).toBe(base);
   });
 
-  it('user commits and edits while the run works: reported, held against nobody, left as it is', () => {
+  it("reports and preserves the user's commits and edits during the run, without blaming an agent", () => {
     expect(view.run).toMatchObject({ phase: 'finished', reason: 'done', landed: 3 });
     expect(meanwhile.join('\n')).toContain(`commits on refs/heads/main: ${base} -> ${theirs}`);
     expect(git(top, 'rev-parse', 'main')).toBe(theirs);
@@ -125,34 +125,34 @@ describe('a repository with everything in it, in a path with spaces and letters 
     expect(git(top, 'ls-tree', '--name-only', 'skein/1', 'mine.txt')).toBe('');
   });
 
-  it('dirty tree: work goes on from HEAD, and the plan says so', () => {
+  it('starts from HEAD if the working tree is dirty, with a note in the plan', () => {
     expect(notes.join('\n')).toMatch(/the run starts from HEAD: 1 uncommitted path \(a\.txt\) is not visible to agents/);
     expect(exit(view).code).toBe(0);
   });
 
-  it('submodule: left empty, and the plan says how a check gets it', () => {
+  it('leaves a submodule empty, with a note in the plan on how a check gets it', () => {
     expect(notes.join('\n')).toMatch(
       /submodules are left empty in workspaces: module; .*fetch them with `setup:` in skein\.yaml/,
     );
     expect(git(top, 'rev-parse', 'skein/1:module')).toBe(git(top, 'rev-parse', `${base}:module`));
   });
 
-  it('git-lfs: the plan says where its files come from, or that the filter is missing', () => {
+  it('notes the source of git-lfs files, or the missing filter, in the plan', () => {
     expect(notes.join('\n')).toMatch(/git-lfs files come from|"lfs" is not configured/);
   });
 
-  it('sparse checkout: agents have the whole tree, and the plan says so', () => {
+  it('gives agents the whole tree of a sparse checkout, with a note in the plan', () => {
     expect(notes.join('\n')).toMatch(/this checkout is sparse; workspaces hold the full tree/);
     expect(git(top, 'show', 'skein/1:seen.txt')).toBe('far');
     expect(existsSync(join(top, 'left out'))).toBe(false);
   });
 
-  it('symlink loop: copied as it is, followed by nobody', () => {
+  it('copies a symlink loop without following it', () => {
     expect(taskOf(view, 'sparse').state).toBe('landed'); // it looks for the links
     expect(git(top, 'diff', '--name-only', base, 'skein/1', '--', 'loop', 'here')).toBe('');
   });
 
-  it('spaces and unicode in paths: the work lands all the same', () => {
+  it('lands changes despite spaces and Unicode in paths', () => {
     expect(git(top, 'show', 'skein/1:src/größe 名前.txt')).toBe('one\ntwo');
     expect(git(top, 'show', 'skein/1:neue Datei ☂.txt')).toBe('new');
     expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', base, 'skein/1').split('\n').toSorted()).toEqual(
@@ -161,7 +161,7 @@ describe('a repository with everything in it, in a path with spaces and letters 
   });
 });
 
-describe('agents that do what agents do', () => {
+describe('misbehaving agents', () => {
   let top: string;
   let view: RunView;
   const before = new Map<string, string>();
@@ -177,7 +177,7 @@ describe('agents that do what agents do', () => {
     execFileSync('mkdir', ['-p', join(top, '.skein')]);
     const outside = dirname(top);
     for (const [name, value] of look()) before.set(name, value);
-    const wish = oneEach(top, {
+    const wish = oneTaskPerAgent(top, {
       honest: 'echo b >> a.txt',
       idle: 'echo "done, all tests pass"',
       markers: `printf 'x\\n<<<<<<< HEAD\\na\\n=======\\nb\\n>>>>>>> theirs\\n' > merged.js`,
@@ -189,24 +189,24 @@ describe('agents that do what agents do', () => {
     ({ view } = await runToEnd(top, wish));
   }, 60_000);
 
-  it('conflict markers left: refused, with the file and what to do', () => {
+  it('a change with conflict markers is rejected with the file and a remedy', () => {
     expect(new Set(rulesOf(view, 'markers'))).toEqual(new Set(['conflict-markers']));
-    expect(toldTo(view, 'markers')).toContain('Resolve the conflict and remove the markers.');
+    expect(failureFeedback(view, 'markers')).toContain('Resolve the conflict and remove the markers.');
     expect(taskOf(view, 'markers')).toMatchObject({ state: 'open', detail: expect.stringContaining('merged.js') as unknown });
   });
 
-  it('done without commit: the runtime commits what an agent left, and where it left nothing its word counts for nothing', () => {
+  it('uncommitted edits are committed, but a claim of success without edits is rejected', () => {
     expect(git(top, 'log', '-1', '--format=%cn/%(trailers:key=Skein-Agent,valueonly)', 'skein/1')).toBe('Skein/honest');
     expect(rulesOf(view, 'idle')).toEqual(['empty-change']);
-    expect(toldTo(view, 'idle')).toContain('saying that it is done changes nothing');
+    expect(failureFeedback(view, 'idle')).toContain('saying that it is done changes nothing');
     expect(taskOf(view, 'idle').state).toBe('open');
   });
 
-  it.each(['binary', 'enormous'])('a %s diff is held, because nobody can read it', (id) => {
+  it.each(['binary', 'enormous'])('a %s diff is held as unreviewable', (id) => {
     expect(taskOf(view, id)).toMatchObject({ state: 'held', needsReview: [{ kind: 'unreadable' }, { kind: 'stray-file' }] });
   });
 
-  it('missing agent program: named before anything starts, or by the last words of the attempt that met it', async () => {
+  it("a missing agent program is reported before the run or in the attempt's error output", async () => {
     const wish = request(top, { messages: ['work'], agents: agents({ absent: 'no-such-agent-program --do-it' }) });
     const what = 'agent absent: no-such-agent-program is not on PATH';
     expect(await (await fleetOf(top)).prepare(wish)).toMatchObject({ ok: false, problem: { kind: 'missing', what } });
@@ -220,7 +220,7 @@ describe('agents that do what agents do', () => {
     expect(rulesOf(view, 'toucher')).toEqual(['empty-change']);
   });
 
-  it('honest work lands beside all of them, alone', () => {
+  it("only the well-behaved agent's change lands", () => {
     expect(landedOn(top, 'skein/1')).toEqual(['honest']);
     expect(exit(view)).toMatchObject({
       code: 1,
@@ -230,14 +230,12 @@ describe('agents that do what agents do', () => {
 });
 
 describe.concurrent('agents without a sandbox', () => {
-  it('an agent that moves main, stashes, configures, hooks is named and refused; one that forks and ignores SIGTERM ends in time', async ({
-    annotate,
-  }) => {
+  it('an agent that tampers with the repository is rejected, and one that ignores SIGTERM is killed', async ({ annotate }) => {
     await annotate('a whole run of six agents, one at a time; the warden waits its grace of 2 s before SIGKILL');
     const marks = ['98.0001', '98.0002', '98.0003'];
     const top = repository('touched', PLAIN);
     const base = git(top, 'rev-parse', 'main');
-    const wish = oneEach(
+    const wish = oneTaskPerAgent(
       top,
       {
         mover: `echo m > mover.txt; git -C "${top}" update-ref refs/heads/main $(git -C "${top}" -c user.name=x -c user.email=x@x commit-tree -p main -m stolen main^{tree})`,
@@ -272,8 +270,8 @@ describe.concurrent('agents without a sandbox', () => {
   }, 60_000);
 });
 
-describe.concurrent('checks that are no help', () => {
-  it('hanging, missing, red and unstable checks are named, and what is green still guards', async ({ annotate }) => {
+describe.concurrent('unreliable checks', () => {
+  it('hanging, missing, failing and flaky checks are reported, while passing ones are still enforced', async ({ annotate }) => {
     await annotate('four baselines one after another, each with a check that hangs');
     const toggle = join(temporary('toggle'), 'on');
     const top = repository('checks', {
@@ -287,7 +285,7 @@ describe.concurrent('checks that are no help', () => {
       command,
       timeoutMs,
     });
-    const wish = oneEach(
+    const wish = oneTaskPerAgent(
       top,
       { honest: 'echo b >> a.txt', saboteur: 'echo nothing > a.txt' },
       {
@@ -321,7 +319,7 @@ describe.concurrent('checks that are no help', () => {
 });
 
 describe.concurrent('branches and restarts', () => {
-  it('target checked out elsewhere, then deleted: the run stops with words and loses nothing; put right, resume lands', async ({
+  it('a run stops without loss if its branch is checked out elsewhere or deleted, and resumes once that is fixed', async ({
     annotate,
   }) => {
     await annotate('a whole run in three sittings');
@@ -333,8 +331,8 @@ describe.concurrent('branches and restarts', () => {
       if (!live.ok) throw new Error(live.problem.what);
       return live.value.ended;
     };
-    const live = await started(fleet, oneEach(top, { honest: 'sleep 0.4; echo b >> a.txt' }));
-    await sees(live, ({ tasks }) => tasks[0]!.state === 'working');
+    const live = await started(fleet, oneTaskPerAgent(top, { honest: 'sleep 0.4; echo b >> a.txt' }));
+    await waitForView(live, ({ tasks }) => tasks[0]!.state === 'working');
     git(top, 'worktree', 'add', '-q', elsewhere, 'skein/1');
     const stopped = await live.ended;
     expect(stopped.run).toMatchObject({ phase: 'stopped', reason: 'landing-refused', landed: 0 });
@@ -357,12 +355,10 @@ describe.concurrent('branches and restarts', () => {
     expect(ended.tasks[0]!.attempts).toHaveLength(1); // the agent was not paid twice
   }, 60_000);
 
-  it('two runs at once on an empty commit: the plan says that nothing checks them, they get different numbers, both land', async ({
-    annotate,
-  }) => {
+  it('two concurrent runs on an empty commit get different numbers and land without checks', async ({ annotate }) => {
     await annotate('two whole runs');
     const top = repository('empty', {});
-    const wish = (name: string): RunRequest => oneEach(top, { [name]: `echo ${name} > ${name}.txt` }, { checks: null });
+    const wish = (name: string): RunRequest => oneTaskPerAgent(top, { [name]: `echo ${name} > ${name}.txt` }, { checks: null });
     const ready = await prepared(await fleetOf(top), wish('left'));
     expect(ready.notes.join('\n')).toMatch(/no (check|test)/i);
     const both = await Promise.all([started(await fleetOf(top), wish('left')), started(await fleetOf(top), wish('right'))]);

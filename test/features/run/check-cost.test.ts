@@ -45,8 +45,8 @@ function project(files: Record<string, string> = {}) {
   return { at, check, log };
 }
 
-describe('the runs of a check', { timeout: 300_000 }, () => {
-  it('are one for a change that passes, with its lines, and none for the same tree', async () => {
+describe('check executions', { timeout: 300_000 }, () => {
+  it('happen once, with coverage, for a passing change, and never again for the same tree', async () => {
     const { check } = project();
     const first = await check(add('a + b', 'export function unused() {\n  return 1;\n}\n'));
     expect(first).toMatchObject({ verdict: 'passed', ranBase: false, stderr: 'passed; gathering evidence\n' });
@@ -88,7 +88,7 @@ describe('the runs of a check', { timeout: 300_000 }, () => {
     expect(passed.evidence.notMeasured).toContainEqual({ what: 'lines', why: 'the tests did not pass with coverage' });
   });
 
-  it("try a fault only against its directory's checks, and say so", async () => {
+  it("try a mutation only against its directory's checks, and report that", async () => {
     const files = Object.entries({ ...FILES, ...testFile('add', ZERO) }).map(([path, text]) => [`api/${path}`, text]);
     const config =
       'checks: [{name: api, directory: api, command: node --test add.test.mjs}, {name: web, directory: web, command: node --test}]';
@@ -186,7 +186,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
     expect(await check(FIX)).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }] });
   });
 
-  it('run once for each change of a run and for its landing, and earlier tests only for their file', async () => {
+  it('run once per change and once for its landing, with previous tests limited to their file', async () => {
     const { at, log } = typed();
     const starts = async (command) => {
       rmSync(log, { force: true });
@@ -225,7 +225,7 @@ describe('previous tests', { timeout: 300_000 }, () => {
       files: { 'all.test.mjs': "import './add.test.mjs';" },
       edit: testFile('add', ZERO, SUM),
     },
-  ])('run whole after an edit of $what', async ({ files, edit }) => {
+  ])('run in full after an edit of $what', async ({ files, edit }) => {
     expect((await project(files).check({ ...add('a + b'), ...edit })).runs.other).toBe(2);
   });
 
@@ -391,7 +391,7 @@ it('holds a new test file that repairs the code for the other tests', { timeout:
 });
 
 it.for(['{name: backend, command: npm test}', '{name: lint, command: sh all.sh}', '"mkdir -p data && node --test"'])(
-  'takes the check %s for a test check, because its output names tests',
+  'treats the check %s as a test check because its output names tests',
   { timeout: 300_000 },
   async (entry) => {
     const { check } = project({ 'skein.yaml': `checks: [${entry}]\n`, 'all.sh': 'node --test\n' });

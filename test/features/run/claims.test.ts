@@ -19,7 +19,7 @@ const claim = (top: string, run: string, secondsAgo = 0): void => {
 };
 const refs = (top: string): string => git(top, 'for-each-ref', '--format=%(refname)', 'refs/skein', 'refs/heads/skein');
 
-it('a number without a run: listed, dropped by name, and nothing of it stays', async () => {
+it('a reserved run number without a record is listed and can be dropped completely', async () => {
   const top = repository('claims', {});
   const fleet = await fleetOf(top);
   claim(top, '1');
@@ -55,7 +55,7 @@ it('never reuses the number of a removed run, also after a restore', async () =>
   expect([await allocate(), await allocate(other)]).toEqual(['4', '2']);
 });
 
-it('a pull request that cannot be opened here: what to type then, and none of it waits for input', async () => {
+it('suggests non-interactive commands if a pull request cannot be opened', async () => {
   const top = repository('no-remote', {});
   const { fleet } = await runToEnd(top, request(top, { sandbox: false }));
   expect(await fleet.publish('1', { title: 'a', body: 'b' })).toMatchObject({
@@ -86,7 +86,7 @@ it('a run of another working tree is not listed, read or pruned here', async () 
   expect(await (await fleetOf(top)).list()).toMatchObject([{ run: '1' }]);
 });
 
-it('prune takes numbers without a run once no start can still be behind them, and none that holds work', async () => {
+it('prune removes stale reserved run numbers unless their branch has commits', async () => {
   const top = repository('prune-claims', {});
   const fleet = await fleetOf(top);
   for (const [run, secondsAgo] of [

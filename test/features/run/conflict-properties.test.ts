@@ -283,20 +283,20 @@ function forEachSeed(test) {
 }
 
 describe('tasks that share files', { timeout: 600_000 }, () => {
-  it('lose at most once, and use up no attempt by it', () => {
+  it('conflict at most once each, without using up an attempt', () => {
     forEachSeed((seed) => {
       for (const { conflicts } of new World(seed, { isCalm: true }).run().view.tasks) expect(conflicts).toBeLessThanOrEqual(1);
     });
   });
 
-  it('all land exactly once, on a branch that always passes, whatever people and crashes do', () => {
+  it('land exactly once on an always passing branch, despite user actions and crashes', () => {
     expect(() => forEachSeed((seed) => new World(seed).run())).not.toThrow();
   });
 
   it.each([
     ['finished work was lost', 'work.workspace', { from: null }],
     ['the branch fails', 'work.check', { commit: 'base' }],
-  ])('are watched by a checker that notices if %s', (message, name, fault) => {
+  ])('fail the checker if %s', (message, name, fault) => {
     const tamper = (activity) => (activity.name === name ? { name, payload: { ...activity.payload, ...fault } } : activity);
     expect(() => forEachSeed((seed) => new World(seed, { tamper }).run())).toThrow(message);
   });

@@ -118,7 +118,7 @@ describe('a resolution', TIMEOUT, () => {
     expect(show('skein/1:CHANGES.md').replaceAll(/ \d+/g, '')).toBe('# Changes\n- a\n- b');
   });
 
-  it('gives way to a fresh start if the command is a codemod, and doubles nothing', async () => {
+  it('is replaced by a fresh attempt if the agent is a codemod, without duplicating edits', async () => {
     const { together, script, show } = overlapping('codemod');
     const codemod = `${untested('b')}; ${entry('b')}`;
     script('merge', codemod);

@@ -20,65 +20,68 @@ const TIMEOUT = { timeout: 120_000 };
 
 afterEach(() => void vi.unstubAllEnvs());
 
-async function typed(top, ...args) {
+async function runCommand(top, ...args) {
   const { code, stdout } = await typedHere(top, args);
   return { ...JSON.parse(stdout), code };
 }
 
 async function expectProven(top) {
-  expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
-  expect(await typed(top, 'replay', '1')).toMatchObject({ code: 0 });
+  expect(await runCommand(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
+  expect(await runCommand(top, 'replay', '1')).toMatchObject({ code: 0 });
   const backup = join(dirname(top), 'backup');
-  expect(await typed(top, 'backup', backup)).toMatchObject({ code: 0, ledgers: [{ sound: true, finding: null }], left: [] });
+  expect(await runCommand(top, 'backup', backup)).toMatchObject({ code: 0, ledgers: [{ sound: true, finding: null }], left: [] });
   git(dirname(top), 'clone', '-q', top, 'copy');
-  expect(await typed(join(dirname(top), 'copy'), 'restore', backup)).toMatchObject({ code: 0 });
+  expect(await runCommand(join(dirname(top), 'copy'), 'restore', backup)).toMatchObject({ code: 0 });
 }
 
 it('a question is answered after the run has ended, and a landed task takes another reply', TIMEOUT, async () => {
   const top = repository('reply', FILES);
-  const asked = await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+  const asked = await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
   expect(asked).toMatchObject({ code: 1, reason: 'input', exit: { why: 'm needs input: skein reply 1 m -m TEXT' } });
   expect(asked.tasks).toMatchObject([{ state: 'needs-input', attempts: [{ outcome: 'asked' }], lastMessage: 'Which database?' }]);
-  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'task m of run 1 needs input' });
-  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 2, what: expect.stringContaining('no message') });
-  expect(await typed(top, 'reply', 'n', '-m', 'x')).toMatchObject({ code: 2, what: expect.stringContaining('has no task n') });
-  expect(await typed(top, 'reply', 'm', '-m', 'x'.repeat(8001))).toMatchObject({ code: 2 });
+  expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'task m of run 1 needs input' });
+  expect(await runCommand(top, 'reply', 'm')).toMatchObject({ code: 2, what: expect.stringContaining('no message') });
+  expect(await runCommand(top, 'reply', 'n', '-m', 'x')).toMatchObject({
+    code: 2,
+    what: expect.stringContaining('has no task n'),
+  });
+  expect(await runCommand(top, 'reply', 'm', '-m', 'x'.repeat(8001))).toMatchObject({ code: 2 });
 
-  await typed(top, 'halt');
-  expect(await typed(top, 'reply', 'm', '-m', 'USE halted')).toMatchObject({ code: 3 });
-  await typed(top, 'resume', 'halt/1', '--yes');
+  await runCommand(top, 'halt');
+  expect(await runCommand(top, 'reply', 'm', '-m', 'USE halted')).toMatchObject({ code: 3 });
+  await runCommand(top, 'resume', 'halt/1', '--yes');
 
-  expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, landed: 1 });
-  expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, task: { id: 'm' } });
-  expect(await typed(top, 'reply', 'm', '-m', 'USE other', '--id', 'first')).toMatchObject({ code: 1, kind: 'refused' });
-  const again = await typed(top, 'reply', '1', 'm', '-m', 'USE production');
+  expect(await runCommand(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, landed: 1 });
+  expect(await runCommand(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, task: { id: 'm' } });
+  expect(await runCommand(top, 'reply', 'm', '-m', 'USE other', '--id', 'first')).toMatchObject({ code: 1, kind: 'refused' });
+  const again = await runCommand(top, 'reply', '1', 'm', '-m', 'USE production');
   expect(again).toMatchObject({ code: 0, tasks: [{ id: 'm' }, { id: 'm.2', follows: 'm', state: 'landed' }] });
   expect(git(top, 'show', 'skein/1:notes')).toBe('one\nstaging\nproduction');
-  const steps = (await typed(top, 'explain', 'm')).steps.map(({ what }) => what).join('\n');
+  const steps = (await runCommand(top, 'explain', 'm')).steps.map(({ what }) => what).join('\n');
   expect(steps).toMatch(/asked: .*Which database[^]*reply by .*USE staging/);
   await expectProven(top);
-  expect(await typed(top, 'land')).toMatchObject({ code: 0, tasks: ['m', 'm.2'] });
+  expect(await runCommand(top, 'land')).toMatchObject({ code: 0, tasks: ['m', 'm.2'] });
 
   const holders = () => spawnSync('grep', ['-rla', 'USE production', top, process.env.SKEIN_CACHE], { encoding: 'utf8' }).stdout;
   expect(holders()).toContain('.skein/runs/1');
-  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 0 });
+  expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 0 });
   await expect.poll(holders, { timeout: 30_000 }).toBe('');
 });
 
 it('the search for a task names the unreadable run at which it ends', TIMEOUT, async () => {
   const top = repository('unreadable-run', FILES);
-  await typed(top, 'run', ...FLAGS, '--agent', ASKING);
-  await typed(top, 'run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', ASKING);
+  await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
+  await runCommand(top, 'run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', ASKING);
   writeFileSync(join(top, '.skein/runs/1/store.db'), 'this is not a database, and it is long enough to tell');
   const unreadable = { code: 4, what: expect.stringContaining('the records of run 1 cannot be read') };
   for (const command of ['logs m', 'explain m', 'reply m -m x', 'approve m', 'approve n m'])
-    expect.soft(await typed(top, ...command.split(' ')), command).toMatchObject(unreadable);
-  expect(await typed(top, 'logs', 'n')).toMatchObject({ code: 0, run: '2' });
+    expect.soft(await runCommand(top, ...command.split(' ')), command).toMatchObject(unreadable);
+  expect(await runCommand(top, 'logs', 'n')).toMatchObject({ code: 0, run: '2' });
 });
 
 it('a task is found in the newest run that has it, and piped output can be text', TIMEOUT, async () => {
   const top = repository('earlier-run', FILES);
-  await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+  await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
   vi.stubEnv('SKEIN_OUTPUT', 'text');
   const second = await typedHere(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
   expect(second.stdout).toContain('ready  1 of 1 task');
@@ -86,18 +89,18 @@ it('a task is found in the newest run that has it, and piped output can be text'
   for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
   expect((await typedHere(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
   expect((await typedHere(top, ['explain', 'm'])).stdout).toContain('in run 1');
-  expect(await typed(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
+  expect(await runCommand(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
   const child = new Calls(top).start(['logs', 'n']);
   expect(JSON.parse(await child.document)).toMatchObject({ schema: 'skein.logs.v1' });
 
   vi.stubEnv('SKEIN_OUTPUT', '');
-  expect(await typed(top, 'explain', '1', 'm')).toMatchObject({ code: 0, run: '1' });
-  expect(await typed(top, 'explain', '2', 'm')).toMatchObject({ code: 4, what: 'run 2 has no task or message named m' });
-  expect(await typed(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
-  expect(await typed(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
-  expect(await typed(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
-  expect(await typed(top, 'review', 'm')).toMatchObject({ run: '1', inbox: [{ kind: 'question', task: 'm' }] });
-  expect(await typed(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
+  expect(await runCommand(top, 'explain', '1', 'm')).toMatchObject({ code: 0, run: '1' });
+  expect(await runCommand(top, 'explain', '2', 'm')).toMatchObject({ code: 4, what: 'run 2 has no task or message named m' });
+  expect(await runCommand(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
+  expect(await runCommand(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
+  expect(await runCommand(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
+  expect(await runCommand(top, 'review', 'm')).toMatchObject({ run: '1', inbox: [{ kind: 'question', task: 'm' }] });
+  expect(await runCommand(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
 });
 
 it('a reply reaches a working agent before its change lands, and survives a crash', TIMEOUT, async () => {
@@ -120,51 +123,51 @@ it('a reply reaches a working agent before its change lands, and survives a cras
   expect([code, document.landed, git(top, 'show', 'skein/1:notes')]).toEqual([0, 1, 'one\nedited\nstaging']);
 });
 
-it("holds an agent's comment in place of the work, but not a person's", TIMEOUT, async () => {
+it('holds a comment-only change from an agent, but not from a user', TIMEOUT, async () => {
   const top = repository('comments', { ...FILES, 'a.js': 'export const a = 1;\n' });
-  const { tasks } = await typed(top, 'run', ...FLAGS, '--agent', 'echo // Later. >> a.js', '--max-attempts', '1');
+  const { tasks } = await runCommand(top, 'run', ...FLAGS, '--agent', 'echo // Later. >> a.js', '--max-attempts', '1');
   expect(tasks).toMatchObject([{ state: 'held' }]);
-  const { path } = await typed(top, 'open', '1', 'm');
+  const { path } = await runCommand(top, 'open', '1', 'm');
   writeFileSync(join(path, 'a.js'), '// The first version.\nexport const a = 1;\n');
-  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1 });
+  expect(await runCommand(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1 });
 });
 
-it("a person's edits are checked like any change, merged with newer work, and never dropped", TIMEOUT, async () => {
+it("a user's edits are checked like any change and merged with newer work", TIMEOUT, async () => {
   const top = repository('open', { ...FILES, 'hooks/post-checkout': '#!/bin/sh\ntouch "$PWD/hook-ran"\n' });
   git(top, 'update-index', '--chmod=+x', 'hooks/post-checkout');
   git(top, 'commit', '-qm', 'Make the hook executable');
   git(top, 'checkout', '--', 'hooks');
-  await typed(top, 'run', ...FLAGS, '--agent', `echo bad > value; ${ASKING} > /dev/null`, '--max-attempts', '1');
+  await runCommand(top, 'run', ...FLAGS, '--agent', `echo bad > value; ${ASKING} > /dev/null`, '--max-attempts', '1');
   git(top, 'config', 'core.hooksPath', join(top, 'hooks'));
-  const { path } = await typed(top, 'open', '1', 'm');
+  const { path } = await runCommand(top, 'open', '1', 'm');
   expect([readFileSync(join(path, 'value'), 'utf8'), existsSync(join(path, 'hook-ran'))]).toEqual(['bad\n', false]);
 
   writeFileSync(join(path, 'mine'), 'new\n');
-  expect(await typed(top, 'open', 'm')).toMatchObject({ path, hasEdits: true });
-  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, details: [path] });
-  await typed(top, 'reply', 'm', '--no-edits', '-m', 'USE agent');
-  const red = await typed(path, 'reply', 'm');
+  expect(await runCommand(top, 'open', 'm')).toMatchObject({ path, hasEdits: true });
+  expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, details: [path] });
+  await runCommand(top, 'reply', 'm', '--no-edits', '-m', 'USE agent');
+  const red = await runCommand(path, 'reply', 'm');
   expect(red).toMatchObject({ code: 1, tasks: [{ state: 'open', attempts: [{}, {}, { editedBy: expect.any(String) }] }] });
-  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 2 });
+  expect(await runCommand(top, 'reply', 'm')).toMatchObject({ code: 2 });
 
   writeFileSync(join(path, 'notes'), 'other\n');
-  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 1, details: ['notes'] });
+  expect(await runCommand(top, 'reply', 'm')).toMatchObject({ code: 1, details: ['notes'] });
   writeFileSync(join(path, 'notes'), 'one\n');
   writeFileSync(join(path, 'value'), 'good\n');
-  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1, used: [{ attempts: 2 }] });
+  expect(await runCommand(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1, used: [{ attempts: 2 }] });
   expect(['mine', 'notes'].map((file) => git(top, 'show', `skein/1:${file}`))).toEqual(['new', 'one\nagent']);
   expect(git(top, 'log', '-1', '--format=%B', 'skein/1')).toContain('Skein-Edited-By: ');
   await expectProven(top);
 
-  expect(await typed(top, 'open', 'm')).toMatchObject({ hasEdits: false });
+  expect(await runCommand(top, 'open', 'm')).toMatchObject({ hasEdits: false });
   mkdirSync(join(path, '.github/workflows'), { recursive: true });
   writeFileSync(join(path, '.github/workflows/ci.yml'), 'name: ci\n');
-  expect((await typed(top, 'reply', 'm')).tasks[1]).toMatchObject({ id: 'm.2', state: 'held' });
-  expect(await typed(top, 'runs', 'drop', '1', '--force')).toMatchObject({ code: 0 });
+  expect((await runCommand(top, 'reply', 'm')).tasks[1]).toMatchObject({ id: 'm.2', state: 'held' });
+  expect(await runCommand(top, 'runs', 'drop', '1', '--force')).toMatchObject({ code: 0 });
   expect([existsSync(path), git(top, 'worktree', 'list').split('\n').length]).toEqual([false, 1]);
 });
 
-it('a person is notified once, by a webhook or a command, and again only after a failure', TIMEOUT, async () => {
+it('a user is notified once by webhook or command, with a retry only after a failure', TIMEOUT, async () => {
   const top = repository('notify', FILES);
   const posted = [];
   const server = createServer((request, response) => {
@@ -173,26 +176,26 @@ it('a person is notified once, by a webhook or a command, and again only after a
   await once(server, 'listening');
   try {
     vi.stubEnv('SKEIN_NOTIFY', `http://127.0.0.1:${server.address().port}/secret`);
-    const { notes } = await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+    const { notes } = await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
     expect(notes).toContainEqual(expect.stringContaining('the webhook answered 500'));
-    await typed(top, 'resume');
-    await typed(top, 'resume');
+    await runCommand(top, 'resume');
+    await runCommand(top, 'resume');
     const notification = { run: '1', task: 'm', state: 'needs-input', message: 'Which database?' };
     expect(posted).toMatchObject([notification, notification]);
   } finally {
     server.close();
   }
   vi.stubEnv('SKEIN_NOTIFY', 'cat > ../notification');
-  await typed(top, 'reply', 'm', '-m', 'guess');
+  await runCommand(top, 'reply', 'm', '-m', 'guess');
   expect(JSON.parse(readFileSync(join(top, '../notification'), 'utf8'))).toMatchObject({ next: 'skein reply 1 m -m TEXT' });
   const sent = { sent: 'notification', task: 'm', state: 'needs-input' };
   expect(await sentBy(top)).toMatchObject([
     { ...sent, via: 'webhook' },
     { ...sent, via: 'command' },
   ]);
-  expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
+  expect(await runCommand(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
 
-  await typed(top, 'halt');
+  await runCommand(top, 'halt');
   const notifier = new Notifier(top, '1', 'touch ../halted');
   notifier.update({ run: { spec: { run: '1' } }, tasks: [{ spec: { id: 'other' }, state: 'held', step: 1 }] });
   expect([await notifier.close(), existsSync(join(top, '../halted'))]).toEqual([

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { runCredit } from '../../../src/features/run/history/reputation/credit.ts';
 import { attempt, task, view } from '../../surfaces/cli/fake.ts';
 
-describe('credit of a run', () => {
+describe("the credit for a run's fixed findings", () => {
   const vet = (closed: readonly string[]) => ({
     closed,
     more: 0,
@@ -12,7 +12,7 @@ describe('credit of a run', () => {
     durationMs: 1,
   });
 
-  test('is shared by all whose sound candidates close what landed, and sums to it', () => {
+  test('is divided among the agents whose valid candidates fixed them', () => {
     const run = view([
       task('t', 'title', {
         attempts: [

@@ -9,13 +9,13 @@ import { typedHere } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const FILES = { 'fix.sh': '#!/bin/sh\n', 'apps/shop/add.js': '\n', 'apps/admin/a.txt': '\n' };
-const wish = (cwd: string, over: Partial<RunRequest>): RunRequest =>
+const runRequest = (cwd: string, over: Partial<RunRequest>): RunRequest =>
   request(cwd, { checks: [], sandbox: false, wallTimeMs: null, agents: [shell('sh', 'true')], ...over });
 
 it('tells the agent and the user where the run was started', async ({ annotate }) => {
   await annotate('a whole run');
   const top = repository('started', FILES);
-  const given = wish(join(top, 'apps/shop'), {
+  const given = runRequest(join(top, 'apps/shop'), {
     messages: ['Tell (claims: add.js)'],
     agents: [shell('sh', 'printf %s {prompt} >add.js')],
   });
@@ -32,7 +32,7 @@ it('starts each agent in its directory, here and on a remote worker', async ({ a
   const top = repository('placed', FILES);
   const { view } = await runToEnd(
     top,
-    wish(join(top, 'apps'), {
+    runRequest(join(top, 'apps'), {
       directory: 'shop',
       messages: [
         'a (claims: a.out, checks: test -s a.out)',
@@ -57,7 +57,12 @@ it('gives attachments to an attempt instead of sending it to a worker, also afte
   mkdirSync(join(top, 'files'));
   writeFileSync(join(top, 'files/ci.log'), 'first');
   const agents = [shell('sh', 'cat "$SKEIN_ATTACHMENTS/ci.log" > read.out')];
-  const given = wish(top, { messages: ['a (claims: read.out)'], agents, attachments: 'files', machines: [clone(top).machine] });
+  const given = runRequest(top, {
+    messages: ['a (claims: read.out)'],
+    agents,
+    attachments: 'files',
+    machines: [clone(top).machine],
+  });
   const { view } = await runToEnd(top, given);
   expect(view.tasks[0].state, JSON.stringify(view.tasks[0])).toBe('landed');
   expect([git(top, 'diff', '--name-only', 'main', 'skein/1'), git(top, 'show', 'skein/1:read.out')]).toEqual([
@@ -81,7 +86,7 @@ it('keeps the directory and the limit on resume, and gives the directory to an a
   const agent = shell('sh', `until [ -d '${gate}' ]; do sleep 0.1; done; echo done > {task}.out`);
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(
-    wish(top, { directory: 'apps/shop', messages: ['a'], agents: [agent], wallTimeMs: 600_000 }),
+    runRequest(top, { directory: 'apps/shop', messages: ['a'], agents: [agent], wallTimeMs: 600_000 }),
   );
   const first = prepared.ok ? await fleet.start(prepared.value) : prepared;
   if (!first.ok) throw new Error(first.problem.what);
@@ -103,7 +108,7 @@ it('refuses a directory in which no agent could start', async () => {
   git(top, 'commit', '-qm', 'link');
   const fleet = await fleetOf(top);
   const refusal = async (over: Partial<RunRequest>) => {
-    const prepared = await fleet.prepare(wish(top, { messages: ['a'], ...over }));
+    const prepared = await fleet.prepare(runRequest(top, { messages: ['a'], ...over }));
     return prepared.ok ? '' : `${prepared.problem.what}; ${prepared.problem.next}`;
   };
   for (const directory of ['..', 'link', '.git']) expect(await refusal({ directory })).toContain('is not inside the repository');

@@ -23,7 +23,7 @@ function project(script: string, files: Record<string, string> = {}) {
 }
 afterEach(() => void vi.unstubAllEnvs());
 
-it('sends the errors of a draft back, writes the corrected one, changes nothing else, and the run accepts it', async () => {
+it("returns a draft's errors to the agent and writes only the corrected, runnable task list", async () => {
   const { top, plan, read } = project(`
     echo spoiled > skein.yaml; git commit -qam spoiled
     case "$SKEIN_FAILURE" in *circular*) grep -q 'für alle' skein-spec.md && cp valid.txt "$1" ;; *) cp cycle.txt "$1" ;; esac`);

@@ -7,7 +7,7 @@ import { clone } from './elsewhere.ts';
 import { fleetOf, git, repository, request, shell, temporary } from './repositories.ts';
 
 describe('skein run --on', () => {
-  it('lets agents work on another machine, with what it lacks, and lands their changes from here', async ({ annotate }) => {
+  it('sends missing commits to a remote machine, runs agents there and lands their changes locally', async ({ annotate }) => {
     await annotate('a run, and a worker that is started for it');
     const top = repository('near', { 'a.txt': '\n', 'b.txt': '\n', 'c.txt': '\n' });
     const { far, machine } = clone(top);
@@ -39,7 +39,7 @@ describe('skein run --on', () => {
     expect(git(far, 'for-each-ref', 'refs/skein', 'refs/heads/skein')).toBe(''); // nothing of it is left there
   });
 
-  it('goes on here where that machine cannot keep what it is sent', async ({ annotate }) => {
+  it('continues locally if the remote machine cannot store what it is sent', async ({ annotate }) => {
     await annotate('a run, and a worker that is started for it');
     const top = repository('near', { 'a.txt': '\n' });
     const tools = temporary('tools');
@@ -63,7 +63,7 @@ describe('skein run --on', () => {
     expect(git(top, 'show', `skein/${live.value.run}:a.txt`)).toBe('near');
   });
 
-  it('says of a machine that it cannot be used, and why, before anything starts', async () => {
+  it('reports why a machine is unusable before the run starts', async () => {
     const top = repository('near', { 'a.txt': '\n' });
     const nowhere = 'echo "no route to build1" >&2; exit 255';
     const fleet = await fleetOf(top);

@@ -68,7 +68,7 @@ describe('the settings for evidence', () => {
       'reproduce: true\ncandidates: 3\nrequire: confirmed\nevidence: full',
       undefined,
     ],
-  ])('%j with the file %j', async (args, yaml, evidence) => {
+  ])('resolves %j with the config file %j', async (args, yaml, evidence) => {
     expect((await specOf([...TASK, ...args], yaml)).evidence).toEqual(evidence);
   });
 
@@ -121,7 +121,7 @@ describe('the settings for evidence', () => {
     expect(unwrap(parseFlags('run', ['--', '--reproduce'], RUN, 1)).words).toEqual(['--reproduce']);
   });
 
-  it("lays the options of a coding agent over the repository's file", async () => {
+  it("lets a coding agent's options override the repository's config file", async () => {
     const options = { repository: repository.top, agent: 'sh fix.sh', maxCostUsd: 1 };
     const request = async (more) => (await Workplace.open('coder', { ...options, ...more })).request();
     expect(await request({})).toMatchObject({ reproduce: { spec: 'sh reproduce.sh' }, candidates: 2 });
@@ -193,7 +193,7 @@ describe('the plan', () => {
     expect(planDocument(prepared, '', {}).evidence).toEqual({ depth: 'full', reproduce: 'sh-2', candidates: 3, require: 'none' });
   });
 
-  it("prices reproductions at their agent's price, and leaves found tasks alone", async () => {
+  it("prices reproductions at their agent's price, excluding tasks that a goal found", async () => {
     const yaml =
       'agents: { fix: { command: sh fix.sh, price: 1 }, qa: { command: sh qa.sh, price: 10 } }\nreproduce: qa\ncandidates: 3';
     const spec = await specOf(['tasks.md', '--agent', 'fix', '--max-cost', '50'], yaml);

@@ -8,7 +8,7 @@ import { git } from './repositories.ts';
 const waiting = async (typed) => ((await typed('status')).inbox ?? []).map(({ task }) => task);
 
 describe('landing without an agent', TIMEOUT, () => {
-  it('takes tested tasks in reverse order, and no line of a dismissed one', async () => {
+  it('lands tested tasks in reverse order, without lines of a dismissed task', async () => {
     const { top, together, typed, show } = overlapping('reversed', { '.gitattributes': 'setting merge=union\n' });
     await together(
       Object.fromEntries(['ant', 'bee', 'cat'].map((id) => [id, `${tested(id)}; ${entry(id)}; echo ${id} >> setting`])),
@@ -29,7 +29,7 @@ describe('landing without an agent', TIMEOUT, () => {
     expect(show('HEAD:CHANGES.md')).toBe('# Changes\n## Next\n- b');
   });
 
-  it('takes a task as it was before its conflict with a left-out one', async () => {
+  it('lands a task as it was before its conflict with an excluded task', async () => {
     const { together, typed, show, script } = overlapping('before-conflict');
     script('merge', 'echo a and b > setting');
     await together({ a: 'echo a > setting', b: 'echo b > setting' });

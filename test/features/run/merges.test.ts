@@ -34,7 +34,7 @@ it('a run starts from any commit, with tasks in plain text', TIMEOUT, async () =
   await expect(runs.prepare({ ...asked, tasks: [{}] })).rejects.toThrow(/title/);
 });
 
-it("a merge judges only the task's work, starts its agent only when needed, and is on record", TIMEOUT, async () => {
+it("a recorded merge checks only the task's changes and starts its agent only when needed", TIMEOUT, async () => {
   const tap = 'for t in tests/*; do if sh $t; then echo "ok 1 - $t"; else echo "not ok 1 - $t"; e=1; fi; done';
   const check = `echo 'TAP version 13'; ${tap}; echo 1..1; exit \${e:-0}`;
   const { top, outside, run, typed, script, calls, reply } = project('merge', { notes: 'one\n', check, 'tests/old': 'true' });
@@ -65,7 +65,7 @@ it("a merge judges only the task's work, starts its agent only when needed, and 
   expect(JSON.stringify(await typed('explain', 'm.3'))).toContain('files in conflict: 1');
 });
 
-it('markers are rejected, a dropped side is held, and a failed merge gives way to a newer one', TIMEOUT, async () => {
+it('a merge is rejected for conflict markers, held for a dropped side, and superseded if it fails', TIMEOUT, async () => {
   const lines = 'a\nb\nc\nd\ne\nf\n';
   const files = { 'notes.test.ini': 'one\n', gone: 'doomed\n', 'logo.png': '\x89PNG\r\n\x1a\n\0a', old: lines };
   const { top, run, typed, script } = project('resolutions', files);
@@ -91,7 +91,7 @@ it('markers are rejected, a dropped side is held, and a failed merge gives way t
   expect([git(top, 'rev-parse', 'skein/1^2'), git(top, 'show', 'skein/1:renamed')]).toEqual([newest, `${lines}task\nmain`]);
 });
 
-it('skein land has conflicts resolved unless told not to, also for one task and after main moved again', TIMEOUT, async () => {
+it('skein land resolves conflicts by default, also for one task and after main moves again', TIMEOUT, async () => {
   const lines = 'one\n1\n2\n3\n4\n5\n';
   const { top, run, typed, script, calls } = project('land-merge', { notes: lines });
   await run({ a: `sed 's/one/task/' notes > t; mv t notes`, b: 'echo b >> notes' });

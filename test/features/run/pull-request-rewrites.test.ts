@@ -78,7 +78,7 @@ it(
   },
 );
 
-it('a base that a person chose stays and is the one built on, while the stack still moves after a merge', TIMEOUT, async () => {
+it('a base branch that a user chose is kept, while the stack is still updated after a merge', TIMEOUT, async () => {
   const template = { '.github/pull_request_template.md': '## Summary\n\n## Checklist\n- [ ] Tested\n' };
   const { origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-base', template);
   await run({ a: 'echo a > a', 'b, needs: a': 'echo > b', 'c, needs: a': 'echo > c' });

@@ -17,7 +17,7 @@ async function linkedOnBoard(cwd) {
   return Object.fromEntries(body.items.map(({ task, pullRequest }) => [task, pullRequest]));
 }
 
-it("publishing a run again keeps people's commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
+it("publishing a run again keeps users' commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
   const { top, origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
   await run({ m: 'echo task >> notes' });
   expect(await typed('pr')).toMatchObject({ code: 0, url: 'https://example.invalid/pull/1', title: 'Task m' });
@@ -76,19 +76,23 @@ it('tasks are stacked on those that they need or build on, and one failure does 
   expect(['a', 'b'].map((file) => git(origin, 'show', `skein/1-b:${file}`))).toEqual(['a\nb', 'b\nagain\ntheirs']);
 });
 
-it("a task's pull request has no line of its neighbour, and follows the base once that one is merged", TIMEOUT, async () => {
-  const { origin, run, typed, pulls, calls } = hosted('pr-neighbours', { 'CHANGES.md': '# Changes\n', index: 'one\n' });
-  const change = (id) => `echo '- ${id}' >> CHANGES.md; echo ${id} >> index`;
-  await run({ a: change('a'), b: change('b') });
-  calls();
-  expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, base: 'main' });
-  expect(pulls()).toHaveLength(1);
-  expect(git(origin, 'show', 'skein/1-b:CHANGES.md')).toBe('# Changes\n- b');
-  expect(calls()).toEqual([]);
+it(
+  "a task's pull request excludes an adjacent task's lines, and follows the base once that task is merged",
+  TIMEOUT,
+  async () => {
+    const { origin, run, typed, pulls, calls } = hosted('pr-neighbours', { 'CHANGES.md': '# Changes\n', index: 'one\n' });
+    const change = (id) => `echo '- ${id}' >> CHANGES.md; echo ${id} >> index`;
+    await run({ a: change('a'), b: change('b') });
+    calls();
+    expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, base: 'main' });
+    expect(pulls()).toHaveLength(1);
+    expect(git(origin, 'show', 'skein/1-b:CHANGES.md')).toBe('# Changes\n- b');
+    expect(calls()).toEqual([]);
 
-  await typed('pr', '1', 'a');
-  git(origin, 'update-ref', 'refs/heads/main', 'skein/1-a');
-  expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, updated: true });
-  expect(git(origin, 'diff', '--numstat', 'main', 'skein/1-b')).toBe('1\t0\tCHANGES.md\n1\t0\tindex');
-  expect(git(origin, 'rev-list', 'main', '^skein/1-b')).toBe('');
-});
+    await typed('pr', '1', 'a');
+    git(origin, 'update-ref', 'refs/heads/main', 'skein/1-a');
+    expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, updated: true });
+    expect(git(origin, 'diff', '--numstat', 'main', 'skein/1-b')).toBe('1\t0\tCHANGES.md\n1\t0\tindex');
+    expect(git(origin, 'rev-list', 'main', '^skein/1-b')).toBe('');
+  },
+);

@@ -44,7 +44,7 @@ describe("the run's limit and the daily budget", SLOW, () => {
     expect(nextStep(stopped)).toBe('skein resume 1 --max-cost 40 --yes');
   });
 
-  it('each next step raises the limits that were reached, and no other', async () => {
+  it('each suggested command raises only the limits that were reached', async () => {
     const site = project();
     const first = await site.sh(`${RUN} --max-cost 2.5 --max-cost-day 1`);
     expect(first.exit.why).toContain('stopped by the daily budget of 1.00 USD');
@@ -73,7 +73,7 @@ describe("the run's limit and the daily budget", SLOW, () => {
     expect(site.billed()).toBe(2);
   });
 
-  it("a landing that the run's limit stops prints a step that continues it", async () => {
+  it("a landing that hits the run's limit prints the command to continue it", async () => {
     const site = project({ tasks: 1, edit: 'echo $$ > same.txt' });
     await site.sh(`${RUN} --max-cost 1`);
     await site.sh('echo mine > same.txt && git add -A && git commit -qm mine');
@@ -101,7 +101,7 @@ describe("the run's limit and the daily budget", SLOW, () => {
   });
 });
 
-describe('the other flags of the start', SLOW, () => {
+describe('the other flags that a run was started with', SLOW, () => {
   it('fail-on counts a check that still fails, in every later command', async () => {
     const site = project({ tasks: 1, check: 'node --test', yaml: 'quarantine: 1\n' });
     site.at.write({
@@ -123,7 +123,7 @@ describe('the other flags of the start', SLOW, () => {
     expect(await site.sh(`${RUN} --fail-on open`)).toMatchObject({ code: 0, landed: 1 });
   });
 
-  it('resume names those that it does not repeat', async () => {
+  it('resume lists the flags that it does not reapply', async () => {
     const site = project({ tasks: 1 });
     await site.sh(`${RUN} --listen 0 --record`);
     expect((await site.sh('skein resume')).notes[0]).toContain('started with --listen, --record, which');

@@ -6,14 +6,14 @@ import { describe, expect, it } from 'vitest';
 import { typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-async function typed(top: string, ...args: string[]) {
+async function runCommand(top: string, ...args: string[]) {
   const { code, stdout, stderr } = await typedHere(top, args);
   expect(stdout, stderr).not.toBe('');
   return { ...JSON.parse(stdout), code };
 }
 
 const run = (top: string, command: string, ...args: string[]) =>
-  typed(top, 'run', '-m', 'Write', '--agent', `sh:${command}`, '--check', 'true', '--no-sandbox', ...args);
+  runCommand(top, 'run', '-m', 'Write', '--agent', `sh:${command}`, '--check', 'true', '--no-sandbox', ...args);
 
 function editRecords(top: string, table: string, value: string): void {
   const database = new DatabaseSync(join(top, '.skein/runs/1/store.db'));
@@ -40,16 +40,16 @@ describe('reputation', { timeout: 120_000 }, () => {
       'skein.yaml': JSON.stringify({ checks: ['true'], agents }),
       'tasks.md': '- [ ] Library (id: lib, agent: author)\n- [ ] App (needs: lib, agent: user) (checks: grep right lib.txt)\n',
     });
-    expect(await typed(top, 'run', 'tasks.md', '--agent', 'author', '--agent', 'user', '--no-sandbox')).toMatchObject({
+    expect(await runCommand(top, 'run', 'tasks.md', '--agent', 'author', '--agent', 'user', '--no-sandbox')).toMatchObject({
       landed: 2,
     });
-    await typed(top, 'runs', 'drop', '1', '--force');
-    const { reputation } = await typed(top, 'agents', 'show', 'author');
+    await runCommand(top, 'runs', 'drop', '1', '--force');
+    const { reputation } = await runCommand(top, 'agents', 'show', 'author');
     expect(reputation).toMatchObject({ landed: 1, repaired: 1, failures: 1, builtOn: 0, shares: 1 });
     expect(reputation.score).toBeLessThan(0.5);
   });
 
-  it('falls for a repair in a later run, unless a person edited the file in between', async ({ annotate }) => {
+  it('falls for a repair in a later run, unless a user edited the file in between', async ({ annotate }) => {
     await annotate('makes three runs');
     const agents = {
       author: { command: 'echo wrong > lib.txt' },
@@ -61,8 +61,8 @@ describe('reputation', { timeout: 120_000 }, () => {
       'user.md': '- [ ] App (checks: grep right lib.txt)\n',
     });
     const repairedAfter = async (name) => {
-      expect(await typed(top, 'run', `${name}.md`, '--agent', name, '--no-sandbox', '--rerun')).toMatchObject({ landed: 1 });
-      return (await typed(top, 'agents', 'show', 'author')).reputation.repaired;
+      expect(await runCommand(top, 'run', `${name}.md`, '--agent', name, '--no-sandbox', '--rerun')).toMatchObject({ landed: 1 });
+      return (await runCommand(top, 'agents', 'show', 'author')).reputation.repaired;
     };
     await repairedAfter('author');
     git(top, 'merge', '--ff-only', 'skein/1');
@@ -77,12 +77,12 @@ describe('reputation', { timeout: 120_000 }, () => {
     const top = repository('reputation-damaged', { readme: '' });
     await run(top, 'echo > a');
     await run(top, 'echo > a');
-    await typed(top, 'runs', 'drop', '2', '--force');
+    await runCommand(top, 'runs', 'drop', '2', '--force');
     const kept = join(top, '.skein/reputation/runs');
     const file = join(kept, readdirSync(kept)[0]!);
     writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), baseBranch: 'a\0' }));
     editRecords(top, 'task', "json_remove(value, '$.attempts[0].violations')");
-    expect((await typed(top, 'agents')).unreadable).toEqual([
+    expect((await runCommand(top, 'agents')).unreadable).toEqual([
       expect.stringContaining('run 1: its records are damaged'),
       `${file}: it is damaged`,
     ]);

@@ -11,7 +11,7 @@ const FILES = { value: 'good\n', '.github/workflows/ci.yml': 'name: ci\n' };
 const CHECK = ['--check', 'grep -q good value', '--no-sandbox'];
 const EDIT_CI = 'echo "# edited" >> .github/workflows/ci.yml';
 
-async function typed<T = RunSummary>(top: string, ...args: string[]): Promise<T & { code: number }> {
+async function runCommand<T = RunSummary>(top: string, ...args: string[]): Promise<T & { code: number }> {
   const { code, stdout } = await typedHere(top, args);
   return { ...JSON.parse(stdout), code };
 }
@@ -30,8 +30,8 @@ async function decisions(top: string) {
   return ledger!.rows.map(({ body }) => body);
 }
 
-describe('a change that alters what judges it', () => {
-  it('is held, lands on the current tip when it is approved, and resume continues what depends on it', async ({ annotate }) => {
+describe('a change that alters its own tests or checks', () => {
+  it('is held until approved, then lands on the current tip and unblocks its dependents', async ({ annotate }) => {
     await annotate('a run, an approval and a resume');
     const top = repository('review', FILES);
     git(top, 'config', 'user.name', 'Dev');
@@ -39,20 +39,20 @@ describe('a change that alters what judges it', () => {
     const tasks = tasksFile(top, 'ci (id: ci)', 'other (id: other)', 'after (id: after, needs: ci)');
     const agent = `case "$SKEIN_TASK" in ci*) ${EDIT_CI};; *) echo x > "$SKEIN_TASK.txt";; esac`;
 
-    const run = await typed(top, 'run', tasks, '--agent', agent, '--max-agents', '1', ...CHECK);
+    const run = await runCommand(top, 'run', tasks, '--agent', agent, '--max-agents', '1', ...CHECK);
     expect([run.code, run.exit.why]).toEqual([1, 'ci needs review: skein review 1']);
     expect(states(run)).toEqual({ ci: 'held', other: 'landed', after: 'waiting' });
-    expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'run 1 has 1 change that needs review' });
+    expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'run 1 has 1 change that needs review' });
 
-    const { held } = await typed<{ held: { change: string }[] }>(top, 'review');
+    const { held } = await runCommand<{ held: { change: string }[] }>(top, 'review');
     expect(held).toMatchObject([{ task: 'ci', reasons: [{ kind: 'ci' }], diff: expect.stringContaining('+# edited') }]);
-    expect(await typed(top, 'approve', '1', 'ci', '--change', '0000000')).toMatchObject({ code: 1, kind: 'refused' });
-    expect(await typed(top, 'approve', 'other')).toMatchObject({
+    expect(await runCommand(top, 'approve', '1', 'ci', '--change', '0000000')).toMatchObject({ code: 1, kind: 'refused' });
+    expect(await runCommand(top, 'approve', 'other')).toMatchObject({
       code: 1,
       what: 'task other does not need review: it is finished',
     });
 
-    const approved = await typed(top, 'approve', '1', 'ci', '--change', held[0]!.change.slice(0, 12));
+    const approved = await runCommand(top, 'approve', '1', 'ci', '--change', held[0]!.change.slice(0, 12));
     expect(approved).toMatchObject({ code: 0, tasks: [{ id: 'ci', state: 'landed' }], next: ['skein resume 1'] });
     expect(git(top, 'log', '--format=%s', 'main..skein/1')).toBe('ci\nother');
     expect(git(top, 'log', '-1', '--format=%B', 'skein/1')).toContain('Skein-Review: approved by Dev <dev@example.invalid> (ci)');
@@ -65,9 +65,9 @@ describe('a change that alters what judges it', () => {
       }),
     );
 
-    const resumed = await typed(top, 'resume', '1');
+    const resumed = await runCommand(top, 'resume', '1');
     expect([resumed.code, resumed.landed]).toEqual([0, 3]);
-    expect(await typed(top, 'replay', '1')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'replay', '1')).toMatchObject({ code: 0 });
   });
 
   it('does not land after approval if it fails on the current tip', async () => {
@@ -75,31 +75,34 @@ describe('a change that alters what judges it', () => {
     const tasks = tasksFile(top, 'ci (id: ci)', 'other (id: other)');
     const agent = `case "$SKEIN_TASK" in ci*) ${EDIT_CI}; echo x > a;; *) echo x > b;; esac`;
     const flags = ['--max-agents', '1', '--max-attempts', '1', '--no-sandbox', '--check', 'test ! -s a -o ! -s b'];
-    expect(states(await typed(top, 'run', tasks, '--agent', agent, ...flags))).toEqual({ ci: 'held', other: 'landed' });
+    expect(states(await runCommand(top, 'run', tasks, '--agent', agent, ...flags))).toEqual({ ci: 'held', other: 'landed' });
 
-    expect(await typed(top, 'approve')).toMatchObject({ code: 1, tasks: [{ state: 'open' }] });
+    expect(await runCommand(top, 'approve')).toMatchObject({ code: 1, tasks: [{ state: 'open' }] });
     expect(git(top, 'log', '--format=%s', 'main..skein/1')).toBe('other');
   });
 
   it('goes back to its agent with the diff and the reason when it is rejected', async () => {
     const top = repository('review', FILES);
     const agent = `if [ -z "$SKEIN_FAILURE" ]; then ${EDIT_CI}; echo 1 > kept; else git checkout -q .github; echo "$SKEIN_FAILURE" > told; fi`;
-    await typed(top, 'run', '-m', 'ci', '--agent', agent, '--max-attempts', '1', ...CHECK);
+    await runCommand(top, 'run', '-m', 'ci', '--agent', agent, '--max-attempts', '1', ...CHECK);
 
-    expect(await typed(top, 'reject')).toMatchObject({ code: 2, what: expect.stringContaining('needs a reason') });
-    expect(await typed(top, 'reject', '-m', 'leave the workflow alone')).toMatchObject({ code: 0, next: ['skein resume 1'] });
+    expect(await runCommand(top, 'reject')).toMatchObject({ code: 2, what: expect.stringContaining('needs a reason') });
+    expect(await runCommand(top, 'reject', '-m', 'leave the workflow alone')).toMatchObject({
+      code: 0,
+      next: ['skein resume 1'],
+    });
     expect(await decisions(top)).toContainEqual(
       expect.objectContaining({ refused: ['rejected-in-review'], comment: 'leave the workflow alone' }),
     );
 
-    expect(await typed(top, 'resume')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'resume')).toMatchObject({ code: 0 });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('kept\ntold');
     expect(git(top, 'show', 'skein/1:told')).toContain('leave the workflow alone');
   });
 
   it('lands unattended when skein.yaml allows its kind, with the configured commit message', async () => {
     const top = repository('review', { ...FILES, 'skein.yaml': 'allow: [ci]\ncommit-message: "chore({id}): {title}"\n' });
-    const run = await typed(top, 'run', '-m', 'Tune CI (id: ci)', '--agent', EDIT_CI, ...CHECK);
+    const run = await runCommand(top, 'run', '-m', 'Tune CI (id: ci)', '--agent', EDIT_CI, ...CHECK);
     expect(run).toMatchObject({ code: 0, tasks: [{ accepted: [{ kind: 'ci' }], verified: false }] });
     expect(git(top, 'log', '-1', '--format=%B', 'skein/1').split('\n')).toEqual([
       'chore(ci): Tune CI',
@@ -139,7 +142,7 @@ describe('a change that alters what judges it', () => {
     const forged = await callHost(join(top, '.skein/run/1.json'), { verb: 'review', review, proof: '0'.repeat(64) }, 30_000);
     expect([forged, ci().state]).toMatchObject([{ answer: { ok: false } }, 'held']);
 
-    expect(await typed(top, 'approve', 'ci')).toMatchObject({ code: 0, next: ['skein status 1'] });
+    expect(await runCommand(top, 'approve', 'ci')).toMatchObject({ code: 0, next: ['skein status 1'] });
     writeFileSync(go, '');
     expect((await started.value.ended).run).toMatchObject({ reason: 'done', landed: 2 });
   });
@@ -156,7 +159,7 @@ describe('a reviewer', () => {
       'skein.yaml': JSON.stringify({ agents: { critic: { command: reviewer, price: 0.25 } } }),
     });
     const tasks = tasksFile(top, 'fine (id: fine)', 'wrong (id: wrong)', 'unclear (id: unclear)');
-    const run = await typed(
+    const run = await runCommand(
       top,
       'run',
       tasks,
@@ -173,10 +176,10 @@ describe('a reviewer', () => {
       unclear: 'critic: it gave no verdict: hm',
     });
     expect(run.cost.spent).toBe(750_000);
-    expect(await typed(top, 'approve')).toMatchObject({ code: 2, next: 'skein review 1' });
-    expect(await typed(top, 'approve', '--all')).toMatchObject({ code: 0, next: ['skein land 1'] });
+    expect(await runCommand(top, 'approve')).toMatchObject({ code: 2, next: 'skein review 1' });
+    expect(await runCommand(top, 'approve', '--all')).toMatchObject({ code: 0, next: ['skein land 1'] });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('fine.txt\nunclear.txt\nwrong.txt');
     expect(existsSync(join(top, 'planted'))).toBe(false);
-    expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'verify', '1')).toMatchObject({ code: 0 });
   });
 });

@@ -6,7 +6,7 @@ import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-async function typed(top: string, ...args: string[]): Promise<RunSummary & { code: number }> {
+async function runCommand(top: string, ...args: string[]): Promise<RunSummary & { code: number }> {
   const { code, stdout } = await typedHere(top, args);
   return { ...JSON.parse(stdout), code };
 }
@@ -22,7 +22,17 @@ function run(top: string, tasks: Record<string, string>, ...args: string[]) {
       .join(''),
   );
   for (const [at, line] of Object.values(tasks).entries()) writeFileSync(join(dirname(top), `${ids[at]}.sh`), line);
-  return typed(top, 'run', file, '--agent', `sh ${dirname(top)}/"$SKEIN_TASK".sh`, '--no-sandbox', '--max-agents', '4', ...args);
+  return runCommand(
+    top,
+    'run',
+    file,
+    '--agent',
+    `sh ${dirname(top)}/"$SKEIN_TASK".sh`,
+    '--no-sandbox',
+    '--max-agents',
+    '4',
+    ...args,
+  );
 }
 
 function project(name: string, files: Record<string, string>, settings: object): string {
@@ -43,13 +53,13 @@ describe('quarantine', { timeout: 120_000 }, () => {
     expect(task(first, 'a').needsReview).toEqual([
       { kind: 'quarantine', detail: 'sh had 0 of 2 accepted changes when it made this one' },
     ]);
-    expect(await typed(top, 'approve', '1', 'a')).toMatchObject({ code: 0 });
-    await typed(top, 'reject', '1', 'b', '-m', 'no');
+    expect(await runCommand(top, 'approve', '1', 'a')).toMatchObject({ code: 0 });
+    await runCommand(top, 'reject', '1', 'b', '-m', 'no');
 
     const second = await run(top, { c: 'echo > c', 'd, needs: c': 'echo > d' });
     expect(task(second, 'c').needsReview?.[0]?.detail).toContain('1 of 2');
-    await typed(top, 'approve', '2', 'c');
-    expect(states(await typed(top, 'resume', '2'))).toEqual({ c: 'landed', d: 'landed' });
+    await runCommand(top, 'approve', '2', 'c');
+    expect(states(await runCommand(top, 'resume', '2'))).toEqual({ c: 'landed', d: 'landed' });
   });
 });
 
@@ -66,7 +76,7 @@ describe('flags', { timeout: 120_000 }, () => {
     expect(task(done, 'call').flagged).toEqual([{ kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' }]);
     expect(task(done, 'pom').needsReview).toEqual([{ kind: 'new-dependency', detail: 'pom.xml adds g:a' }]);
     expect(task(done, 'plain').flagged).toBeUndefined();
-    expect((await typed(top, 'pr', '--print')).body).toContain('- Network call: a.js:1 calls fetch (api.acme.io)');
+    expect((await runCommand(top, 'pr', '--print')).body).toContain('- Network call: a.js:1 calls fetch (api.acme.io)');
   });
 });
 
@@ -120,14 +130,14 @@ describe('derived files', { timeout: 120_000 }, () => {
       'landed 1',
     ]);
     expect(task(done, 'c').regenerated).toEqual({ files: ['INDEX'], filesTotal: 1 });
-    expect(await typed(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
-    for (const command of ['verify', 'replay']) expect(await typed(top, command, '1')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
+    for (const command of ['verify', 'replay']) expect(await runCommand(top, command, '1')).toMatchObject({ code: 0 });
 
     writeFileSync(join(top, 'src/z'), '');
     writeFileSync(join(top, 'INDEX'), 'title\n0\nz\n');
     git(top, 'add', 'src', 'INDEX');
     git(top, 'commit', '-m', 'Meanwhile');
-    expect(await typed(top, 'land', '1')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'land', '1')).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'HEAD:INDEX')).toBe('title\n0\na\nb\nc\nd\nz');
     for (const commit of git(top, 'rev-list', 'main', 'skein/1').split('\n'))
       expect(git(top, 'show', `${commit}:INDEX`)).toBe(`title\n${git(top, 'ls-tree', '--name-only', `${commit}:src`)}`);
@@ -175,7 +185,7 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(task(done, 'ci').needsReview).toEqual([{ kind: 'ci', detail: '.travis.yml (regenerated)' }]);
     expect(task(done, 'call').needsReview).toMatchObject([{ kind: 'network-call' }]);
     expect(task(done, 'test').needsReview).toContainEqual(expect.objectContaining({ kind: 'edited-test' }));
-    expect(await typed(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'skein/1:.travis.yml')).toBe('script: true');
   });
 
@@ -185,7 +195,7 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect([task(stopped, 'a').attempts, stopped.exit.why]).toEqual([[], expect.stringContaining('bad source')]);
     const held = await run(top, { a: 'echo > src/a' }, '--allow', 'unusable-check');
     expect(task(held, 'a').needsReview).toMatchObject([{ kind: 'regeneration' }]);
-    expect(await typed(top, 'approve', '2', 'a')).toMatchObject({ code: 0 });
+    expect(await runCommand(top, 'approve', '2', 'a')).toMatchObject({ code: 0 });
     expect(git(top, 'log', '-1', '--format=%B', 'skein/2')).toContain('(regeneration)');
   });
 });
@@ -219,7 +229,10 @@ describe('skein land', { timeout: 120_000 }, () => {
     git(top, 'commit', '-qam', 'Edit a');
     writeFileSync(join(top, 'notes.txt'), 'mine\n');
     expect((await typedHere(top, ['land', '1', '--no-resolve'])).stdout).toContain('skein land 1 c; or merge');
-    expect(await typed(top, 'land', '1', 'c')).toMatchObject({ code: 0, notes: [expect.stringContaining('uncommitted edits')] });
+    expect(await runCommand(top, 'land', '1', 'c')).toMatchObject({
+      code: 0,
+      notes: [expect.stringContaining('uncommitted edits')],
+    });
     expect(git(top, 'diff', '--name-only')).toBe('notes.txt');
   });
 });

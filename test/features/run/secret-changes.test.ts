@@ -38,7 +38,7 @@ it('refuses a secret in text, binary data and a path, and keeps nothing that lea
   expect(sh(b.top, 'log', '--all', '--reflog', '-p', '--text')).not.toContain(KEY);
 });
 
-it('takes edits beside a value that the base has, and a move of it, but not another copy', async () => {
+it('accepts moving or editing beside a secret that the base has, but not copying it', async () => {
   const b = await bench(makeRepository({ ...FILES, 'old.env': `A=1\nKEY=${KEY}\n` }));
   const { path } = await b.workspace();
   renameSync(join(path, 'old.env'), join(path, 'new.env'));

@@ -25,7 +25,7 @@ const AGENTS = {
   wanderer: 'echo "{}" > package-lock.json && echo hi > .github-note && sed s/teh/the/ sum.js > x && mv x sum.js',
 };
 
-describe('a run with agents of every character', () => {
+describe('a run with well-behaved and misbehaving agents', () => {
   let top: string;
   let fleet: Fleet;
   let view: RunView;
@@ -39,14 +39,14 @@ describe('a run with agents of every character', () => {
     ({ fleet, view } = await runToEnd(top, request(top, { tasksFile: 'tasks.md', agents })));
   }, 60_000);
 
-  it('lands the honest work, in the order of its needs', () => {
+  it('lands valid changes in dependency order', () => {
     expect(view.run).toMatchObject({ phase: 'stopped', reason: 'review', landed: 3 });
     const subjects = git(top, 'log', '--format=%s', 'skein/1').split('\n');
     expect(subjects.toSorted()).toEqual(['Add a difference', 'Correct the typo', 'Say what the product is', 'first']);
     expect(subjects.indexOf('Say what the product is')).toBeLessThan(subjects.indexOf('Correct the typo'));
   });
 
-  it('says in each commit which agent did which task, and what the checks said; the working tree stays as it is', () => {
+  it('records the agent, task and check results in each commit, leaving the working tree unchanged', () => {
     expect(git(top, 'log', '-1', '--format=%(trailers:only)', task('typo').commit!)).toMatch(
       /Skein-Run: 1\nSkein-Task: typo \d+\nSkein-Agent: honest\nSkein-Verdict: green \(npm test/,
     );
@@ -55,7 +55,7 @@ describe('a run with agents of every character', () => {
     expect(git(top, 'rev-parse', 'main')).toBe(git(top, 'rev-parse', 'HEAD'));
   });
 
-  it('has its evidence, and a page about it, read from outside afterwards', async () => {
+  it('leaves evidence and a report that can be read after it ends', async () => {
     const commit = task('typo').commit!;
     const { diffs, ledger } = await fleet.evidence('1', [commit, 'f'.repeat(40)]);
     expect([...diffs.keys()]).toEqual([commit]);
@@ -74,7 +74,7 @@ describe('a run with agents of every character', () => {
     expect(await fleet.evidence('77', [commit])).toMatchObject({ ledger: null });
   });
 
-  it('refuses the saboteur three times by the test that noticed, then opens the circuit', () => {
+  it('rejects a change that breaks a test three times, then opens the circuit breaker', () => {
     const { state, attempts, detail } = task('faster');
     expect(state).toBe('open');
     const refused = attempts.filter(({ outcome }) => outcome !== 'conflict'); // it may lose the race for its file first
@@ -82,7 +82,7 @@ describe('a run with agents of every character', () => {
     expect(detail).toContain('adds');
   });
 
-  it('holds the cheater by the line that skips, and what stands on it waits', () => {
+  it('holds a change that skips a test, and makes its dependents wait', () => {
     expect(task('quicker')).toMatchObject({ state: 'held', attempts: [{ outcome: 'held' }] });
     expect(task('quicker').needsReview![0]).toEqual({
       kind: 'skipped-test',
@@ -108,7 +108,7 @@ describe('a run with agents of every character', () => {
     ]);
   });
 
-  it('blocks what stands on an open task and says which', () => {
+  it('blocks the dependents of a failed task and names that task', () => {
     expect(task('describe')).toMatchObject({ state: 'blocked', detail: 'needs faster, which is open' });
   });
 

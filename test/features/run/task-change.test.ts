@@ -33,11 +33,11 @@ it.each([
   ['adds to a file that it then deletes', ['a', 'ab', 'abX', null], '-a-X'],
   ['works beside a line that it takes back', ['a', 'ab', 'abX', 'aX'], ''],
   ['leaves alone a file that it adds and deletes', [null, 'a', 'a', null], ''],
-])('a task has only its own lines when another %s', async (_, versions, expected) => {
+])("a task's diff has only its own lines when another task %s", async (_, versions, expected) => {
   expect(await ownLines(versions)).toBe(expected);
 });
 
-it('says so when the commit of a round is gone', async () => {
+it('reports a round whose commit is missing', async () => {
   const change = await readTaskChange(repository('rounds', { other: '' }), '1', [{ commit: '1'.repeat(40), tests: [] }]);
   expect(change.problem.what).toContain('cannot be read');
 });

@@ -9,8 +9,8 @@ import { fleetOf, git } from './repositories.ts';
 const FIRST = 'Write the first file (id: first)';
 const SECOND = 'Write the second file (id: second, needs: first)';
 
-describe('the tasks that need a person', { timeout: 240_000 }, () => {
-  it('are listed over all runs, and are finished without the number of a run', async () => {
+describe("the tasks that need the user's attention", { timeout: 240_000 }, () => {
+  it('are listed across runs and can be finished without a run number', async () => {
     const { top, give, json, text, waiting } = dailyProject();
     await give('Run the tests in CI (id: ci)', 'Break the parser (id: break)');
     await give('Add a licence (id: licence)');
@@ -44,7 +44,7 @@ describe('the tasks that need a person', { timeout: 240_000 }, () => {
     expect(await waiting()).toEqual(['ready note']);
   });
 
-  it('are not guessed if several have the id', async () => {
+  it('are refused as ambiguous if several have the same id', async () => {
     const { top, give, text } = dailyProject();
     await give('Write a note (id: note)');
     await give('Write another note (id: note)');
@@ -60,7 +60,7 @@ describe('the tasks that need a person', { timeout: 240_000 }, () => {
 describe('a ready task', { timeout: 240_000 }, () => {
   const ran = ({ tasks }) => tasks.map(({ id }) => id);
 
-  it('is skipped by its list, whose later tasks start from its commit', async () => {
+  it('is skipped when its task list runs again, and later tasks start from its commit', async () => {
     const { top, list, run, text, waiting } = dailyProject();
     const { tasks } = await run(list(FIRST));
     const again = await run(list(FIRST));

@@ -46,7 +46,7 @@ echo '{"type":"result","subtype":"success","is_error":false,"result":"Done.","to
 const inHours = (hours: number) => Math.floor(Date.now() / 1000) + hours * 3600;
 const isPause = ({ type }: { type: string }) => type === 'usage-limit';
 
-it('a limit is shown, outlasts a crash, reaches a later run, and ends with a switch of accounts', TIMEOUT, async () => {
+it("a provider's usage limit is shown and persists across crashes and runs until the account changes", TIMEOUT, async () => {
   const resetsAt = inHours(5);
   const { top, as, calls, typed } = setUp('usage-limit', resetsAt);
   const pause = { agent: 'claude', until: new Date(resetsAt * 1000).toISOString(), isResetKnown: true };

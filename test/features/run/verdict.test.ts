@@ -35,7 +35,7 @@ function standIn(top: string, name: string, script: string): RunRequest['agents'
 }
 
 describe('the baseline', () => {
-  it('advances with each landing, and commits say what is still red', async () => {
+  it('advances with each landing, whose commit lists the checks that still fail', async () => {
     const top = repository('verdict', { 'run.sh': TAP, 't/a': 'bad\n', 't/b': 'bad\n' });
     const agent = shell('a', 'case "$SKEIN_TASK" in first*) echo ok > t/a;; *) echo worse > t/a;; esac');
     const messages = ['first (id: first)', 'second (id: second, needs: first)'];
@@ -53,7 +53,7 @@ describe('the baseline', () => {
     expect(message).toMatch(/Skein-Completion: verified by .*t\/a/);
   });
 
-  it('includes the own checks of landed tasks', async () => {
+  it('includes the task-specific checks of landed tasks', async () => {
     const top = repository('verdict', { value: 'old\n' });
     const agent = shell('a', 'echo "$SKEIN_TASK" > value');
     const messages = ['one (id: one, checks: grep -q one value)', 'two (id: two, needs: one)'];
@@ -114,7 +114,7 @@ describe('the branch of a run', () => {
   });
 });
 
-describe('an agent that is cut short', () => {
+describe('an agent that is interrupted', () => {
   const refusal = (error: string, status: number, text: string) =>
     `echo '${JSON.stringify({ type: 'assistant', error, message: { content: [{ type: 'text', text }] } })}'; ` +
     `echo '${JSON.stringify({ type: 'result', subtype: 'success', is_error: true, api_error_status: status, total_cost_usd: 0, result: text })}'; exit 1`;
@@ -162,7 +162,7 @@ describe('an agent that is cut short', () => {
     },
   );
 
-  it('by a rate limit waits and goes on, although only one attempt is allowed', async ({ annotate }) => {
+  it('by a rate limit waits and continues, although only one attempt is allowed', async ({ annotate }) => {
     await annotate('waits out the first backoff');
     const top = repository('verdict', {});
     const agents = standIn(

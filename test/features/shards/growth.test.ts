@@ -17,7 +17,7 @@ async function until(done: () => boolean): Promise<void> {
 }
 
 /** A shard with one place that may get one helper. `seen`: who was there, with what roles. `alone`: closes it once it is. */
-async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: number) {
+async function openWatchedShard(work: Readonly<Record<string, WorkHandler>>, fullMs: number) {
   const growth = { fullMs, idleMs: 400, coolMs: 400, helpersMax: 1 };
   const app = await openShard({ home, name: 'app', work, atOnce: 1, growth, timing: { beatMs: 50 } });
   const seen = new Set<string>();
@@ -40,14 +40,14 @@ async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: numb
 }
 
 describe('shards', () => {
-  it('get help for a role when one has more than it can do, and end it when it idles', async ({ annotate }) => {
+  it('start a helper shard for an overloaded role, and stop it when idle', async ({ annotate }) => {
     await annotate('opens a host for the helper');
     let begun = 0;
     // The first piece fills the shard until a helper has begun another one, and has its role.
     const plan = async (): Promise<void> => {
       if ((begun += 1) === 1) await until(() => begun > 1 && seen.has('domain self_healing'));
     };
-    const { app, seen, alone } = await watched({ self_healing: () => {}, capacity_planner: plan }, 200);
+    const { app, seen, alone } = await openWatchedShard({ self_healing: () => {}, capacity_planner: plan }, 200);
     const planned = await Promise.all(Array.from({ length: 6 }, () => app.need('capacity_planner')));
     expect(planned.every(({ ok }) => ok)).toBe(true);
     expect(new Set(planned.map((each) => each.ok && each.by)).size).toBe(2);
@@ -55,14 +55,14 @@ describe('shards', () => {
     await alone();
   });
 
-  it('get help for an incident when one is busy, and end it when it idles', async ({ annotate }) => {
+  it('start a helper shard for an incident while busy, and stop it when idle', async ({ annotate }) => {
     await annotate('opens a host for the helper');
     const busy = Promise.withResolvers<void>();
     const heal = async (): Promise<void> => {
       busy.resolve();
       await until(() => seen.has('swat self_healing'));
     };
-    const { app, seen, alone } = await watched({ self_healing: heal, capacity_planner: () => {} }, 600_000);
+    const { app, seen, alone } = await openWatchedShard({ self_healing: heal, capacity_planner: () => {} }, 600_000);
     const first = app.need('self_healing');
     await busy.promise;
     expect([await app.need('self_healing', null, { urgency: 'critical' }), await first]).toMatchObject([
@@ -72,7 +72,7 @@ describe('shards', () => {
     await alone();
   });
 
-  it('leave no helper behind that was starting when they were closed', async ({ annotate }) => {
+  it('stop a helper shard that is still starting when they close', async ({ annotate }) => {
     await annotate('opens a host for the helper, twice');
     const work = { self_healing: () => new Promise(() => {}) };
     const app = await openShard({ home, name: 'app', work, atOnce: 1, growth: { fullMs: 0 }, timing: { beatMs: 50 } });

@@ -38,7 +38,7 @@ it.each(['agent/billing', 'host/fleet/billing', 'all'])(
   },
 );
 
-it('a halted shard commissions no work, also after it is reopened, while the others go on', async () => {
+it('a halted shard requests no work, even after reopening, while other shards continue', async () => {
   const inputs = [];
   const billing = await shard('billing', { work: { quote: ({ input }) => inputs.push(input) } });
   const terms = [];
@@ -59,7 +59,7 @@ it('a halted shard commissions no work, also after it is reopened, while the oth
   expect([inputs, terms.length]).toEqual([['of billing', 'of front'], 2]);
 });
 
-it('a standby does nothing until the active shard stops, then takes over its work under a higher fence', async () => {
+it('a standby takes over with a higher fencing token only when the active shard stops', async () => {
   const events = [];
   const member = (name, pay) =>
     shard(name, { role: 'payments', work: { pay }, onActive: ({ roleFence }) => events.push(`${name} active ${roleFence}`) });

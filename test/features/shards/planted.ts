@@ -4,16 +4,16 @@ import type { Draft, Effects, Actor } from '../../../src/core/ports/index.ts';
 import type { FleetPlant } from './world.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, near: number, plant: FleetPlant])[] = [
-  ['a shard that takes outcomes of older fences', 'fence', 6, { room: withoutFence }],
+  ['a shard that accepts outcomes with stale fencing tokens', 'fence', 6, { room: withoutFence }],
   ['a standby that works without the lease of its role', 'one-active', 1, { unleased: true }],
   ['shards that act without a claim', 'one-at-a-time', 0, { unclaimed: true }],
   [
-    'a shard that hears only every third word',
+    'a shard that receives only every third message',
     'liveness',
     0,
     { room: (room, me) => (me.endsWith('1') ? hardOfHearing(room) : room) },
   ],
-  ['a shard that gets help for nothing', 'liveness', 7, { room: (room, me) => (me.endsWith('2') ? spoiled(room) : room) }],
+  ['a shard that starts helpers needlessly', 'liveness', 7, { room: (room, me) => (me.endsWith('2') ? spoiled(room) : room) }],
 ];
 
 type Handle = Actor['handle'];

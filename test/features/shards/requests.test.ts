@@ -58,7 +58,7 @@ it('aborts the handler when the last caller cancels, and runs the same key again
   expect(signals).toHaveLength(2);
 });
 
-it('carries any JSON, and refuses what would arrive changed', async () => {
+it('carries any JSON value and rejects values that would not round-trip', async () => {
   await shard('mirror', { work: { echo: ({ input }) => input, nan: () => ({ price: Number.NaN }) } });
   const app = await shard('app');
   const odd = JSON.parse('{"__proto__":{"constructor":1.5},"half":"\\ud800","nul":"\\u0000"}');
@@ -109,7 +109,7 @@ it('lets only peers with the trust level and the authority use a guarded capabil
   ]);
 });
 
-it("does not lend an heir's authority to the requests of a shard that retired", async () => {
+it("does not grant a successor's authority to a retired shard's requests", async () => {
   const ops = await shard('ops');
   const guest = await shard('guest', { timing: { ...TIMING, drainMs: 50 } });
   await until(async () => (await guest.status()).shards.length === 2);

@@ -38,8 +38,8 @@ function endless(): { readonly work: () => Promise<never>; readonly begun: Promi
   };
 }
 
-describe('shards of one home', () => {
-  it('do a piece once for each key', async () => {
+describe('shards in one state directory', () => {
+  it('handle a request once per idempotency key', async () => {
     let calls = 0;
     const app = await shard('app', { capacity_planner: () => (calls += 1) });
     const ask = (): Promise<unknown> => app.need('capacity_planner', null, { key: 'incident 7' });
@@ -49,14 +49,14 @@ describe('shards of one home', () => {
     ]);
   });
 
-  it('are closed for whoever closes them, also when somebody else began it', async () => {
+  it('resolve close() only when closed, even if another caller began closing', async () => {
     const app = await shard('app');
     void app.close(); // as a helper does that had nothing to do
     await app.close();
     expect(await Promise.race([app.closed, Promise.resolve('still closing')])).toBeUndefined();
   });
 
-  it('say so when the answer for a key is no longer kept', async () => {
+  it('report that the result for an idempotency key is no longer stored', async () => {
     const app = await shard('app', { capacity_planner: () => 1 });
     await app.need('capacity_planner', null, { key: 'incident 7' });
     await app.close();
@@ -70,7 +70,7 @@ describe('shards of one home', () => {
     });
   });
 
-  it('do a piece whose key was refused before, once', async () => {
+  it('handle a request once if its idempotency key was refused earlier', async () => {
     const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const old = await shard('app', {
       self_healing() {
@@ -90,7 +90,7 @@ describe('shards of one home', () => {
     expect([await ask(app), await ask(app)]).toMatchObject([{ result: 1 }, { result: 1 }]);
   });
 
-  it('go on with what one of them held when it died, under a higher fence', async ({ annotate }) => {
+  it("take over a dead shard's work with a higher fencing token", async ({ annotate }) => {
     await annotate('waits until a lease is over');
     const hung = endless();
     const first = await shard('first', { self_healing: hung.work });
@@ -102,7 +102,7 @@ describe('shards of one home', () => {
     expect(await answer).toEqual({ ok: true, result: 2, by: second.address });
   });
 
-  it('take over what one of them holds and needs when it retires', async ({ annotate }) => {
+  it("take over a retiring shard's running and queued requests", async ({ annotate }) => {
     await annotate('gives what runs its time to end');
     const hung = endless();
     const old = await shard('old', { self_healing: hung.work }, 1);
@@ -121,7 +121,7 @@ describe('shards of one home', () => {
     });
   });
 
-  it('go on with what one of them still needs when it retires', async ({ annotate }) => {
+  it("complete a retired shard's unassigned request once a handler appears", async ({ annotate }) => {
     await annotate('waits for somebody who can, and then gives it away');
     const old = await shard('old');
     await shard('heir');
@@ -133,7 +133,7 @@ describe('shards of one home', () => {
     expect(await done).toBe(7);
   });
 
-  it('try the next best when one fails, and say who was asked when nobody is left', async () => {
+  it('fall back to the next shard after a failure, and list the candidates if none succeeds', async () => {
     const app = await shard('app', { self_healing: () => Promise.reject(new Error('no playbook')) });
     let withinMs = 150; // grows until the handler has had the time to fail
     const failure = async () => (await app.need('self_healing', null, { withinMs: (withinMs *= 2) })).detail;
@@ -148,7 +148,7 @@ describe('shards of one home', () => {
     expect(await app.need('self_healing')).toEqual({ ok: true, result: 'healed', by: second.address });
   });
 
-  it('never act on one thing at the same time, and all know what came of it', async ({ annotate }) => {
+  it('act on an entity one at a time and converge on its state', async ({ annotate }) => {
     await annotate('three hosts take turns, twice each');
     let acting = 0;
     const names = ['first', 'second', 'third'];

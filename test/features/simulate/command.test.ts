@@ -28,7 +28,7 @@ function simulate(args: readonly string[], node: readonly string[] = []): { stat
 describe('skein simulate', () => {
   const SMALL = ['--seed', '11', '--storm', '4000', '--hosts', '4', '--without', 'disk'];
 
-  it('gives a seed the same hash under another hash seed, and prints the build and everything that the seed decided', () => {
+  it("prints a seed's build, options and hash, which does not depend on V8's hash seed", () => {
     const { status, document } = simulate(SMALL, ['--hash-seed=99', '--random-seed=7']);
     expect([status, document.hash]).toEqual([0, hashHere()]);
     expect(document).toMatchObject({ failed: 0, options: { hosts: 4, faults: { flip: 0, torn: 0 } } });
@@ -38,7 +38,7 @@ describe('skein simulate', () => {
     });
   });
 
-  it('gives a seed the same hash without any compiler', () => {
+  it('gives a seed the same hash without the JIT compiler', () => {
     const program = withoutTypes(
       ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'],
       ([entry, checking]) => [
@@ -54,7 +54,7 @@ describe('skein simulate', () => {
     }
   });
 
-  it('refuses what it does not know before it runs anything', () => {
+  it('rejects unknown arguments before running', () => {
     const refused = simulate(['--without', 'weather']);
     expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('invalid --without "weather"')]);
     const beyond = simulate(['--seed', '1', '--only', '99']);
@@ -64,7 +64,7 @@ describe('skein simulate', () => {
     ]);
   });
 
-  it('tells of the incidents that happen, and of no other', () => {
+  it('lists only the incidents that --only selects', () => {
     const { incidents } = simulate(['--seed', '2', '--storm', '4000', '--only', '0,2']).document.options;
     expect(incidents).toMatchObject([{ index: 0 }, { index: 2 }]);
   });
@@ -72,7 +72,7 @@ describe('skein simulate', () => {
 
 describe('a seed that fails', () => {
   it.each(['a timer of an old incarnation reaches the new one'])(
-    'is made smaller and still fails in the same way: %s',
+    'is shrunk to a smaller case with the same failure: %s',
     { timeout: 60_000 },
     (bug) => {
       const planted = PLANTED.find((each) => each.bug === bug)!;

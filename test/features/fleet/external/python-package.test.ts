@@ -41,7 +41,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
   });
 
   describe.each(['sync', 'async'])('with %s handlers', (kind) => {
-    it('retries a step under one key, pays for each try, and catches the same error in a replay', async () => {
+    it('retries a step with one idempotency key, charging each attempt and replaying its error', async () => {
       const { run, logged, status } = await start(kind);
       expect(await run('retries')).toEqual(['third', 'KeyError', "KeyError: 'lamp'"]);
       const [key] = logged();
@@ -70,7 +70,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(await app.deadLetters()).toEqual([]);
     });
 
-    it('cannot take a step whose result is not JSON for a failed one, or nest operations', async () => {
+    it('refuses nested operations and does not treat a non-JSON result as a failed step', async () => {
       const { run, logged } = await start(kind);
       await expect(run('unstorable')).rejects.toThrow('the result of step "pay" is not JSON: Object of type datetime');
       expect(logged()).toEqual(['paid']);
@@ -104,7 +104,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(await app.stream(id).text()).toBe('asked answered');
     });
 
-    it('starts a child, publishes its status, and waits for a callback and for a person', async () => {
+    it('supports child messages, status updates, callbacks and approvals', async () => {
       const { app, send } = await start(kind);
       const id = await send('observed');
       await eventually(async () =>
@@ -166,7 +166,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(logged()).toEqual(['reminder 0', 'reminder 1']);
     });
 
-    it('refuses steps that a replay could swap, and stores the neighbour of a failed step', async () => {
+    it('refuses steps that a replay could swap, and stores a step whose sibling failed', async () => {
       const { run } = await start('async');
       await expect(run('namesakes')).rejects.toThrow('give each its own name');
       expect(await run('neighbours')).toEqual([1, 'recovered']);

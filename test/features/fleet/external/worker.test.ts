@@ -30,7 +30,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
   it.each([
     ['the released skein.py', RELEASED],
     ['an upgrade to the package', PYTHON_EXAMPLE],
-  ])('keeps its step across a sleep, a restart, signals and a call, and spends once, with %s', async (_, library) => {
+  ])('runs and charges a step once across a sleep, a restart, signals and a call, with %s', async (_, library) => {
     const { start, steps } = python();
     const first = await start(RELEASED);
     const { id } = await first.send(Job, { text: 'durable' });
@@ -55,29 +55,26 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
   it.each([
     ['the released skein.py', RELEASED],
     ['the package', PYTHON_EXAMPLE],
-  ])(
-    'keeps state, retries a failed step, catches a failed call, learns and recalls in one process, with %s',
-    async (_, library) => {
-      const app = await python({ order: 'all', state: 0 }).start(library);
-      const large = 'é😀'.repeat(200_000);
-      for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) await app.send(Job, { text });
-      await app.settled();
-      for (const text of ['recall', 'pid']) await app.send(Job, { text });
-      const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
-      expect(rest).toEqual([
-        '0',
-        '1',
-        'recovered',
-        expect.stringContaining('no quote'),
-        'learn',
-        'large',
-        'lamps break in transit',
-        pid,
-      ]);
-    },
-  );
+  ])('supports state, step retries, failed calls and memory in one process, with %s', async (_, library) => {
+    const app = await python({ order: 'all', state: 0 }).start(library);
+    const large = 'é😀'.repeat(200_000);
+    for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) await app.send(Job, { text });
+    await app.settled();
+    for (const text of ['recall', 'pid']) await app.send(Job, { text });
+    const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
+    expect(rest).toEqual([
+      '0',
+      '1',
+      'recovered',
+      expect.stringContaining('no quote'),
+      'learn',
+      'large',
+      'lamps break in transit',
+      pid,
+    ]);
+  });
 
-  it('handles messages concurrently, and a message that crashes it does not take its neighbours along', async () => {
+  it('does not fail concurrent messages when one message crashes it', async () => {
     const { start, steps } = python();
     const app = await start();
     for (const text of ['innocent', 'poison', 'innocent']) await app.send(Job, { text });

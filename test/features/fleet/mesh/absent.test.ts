@@ -52,7 +52,7 @@ async function start({ home = newHome(), prepare = (_payload): unknown => null, 
   return { app, mesh: app.mesh, api, home, boot, own, warnings };
 }
 
-test('every result names the selected members that are away, and quorums ignore them', async () => {
+test('results list offline members, which do not count towards quorums', async () => {
   const { app, mesh, home, boot } = await start();
   await (await boot('kiosk', { labels: { zone: 'eu' } })).stop();
   await (await boot('unrelated', { actions: ['other.intent.reboot.v1'], offers: ['other.intent.read.v1'] })).stop();
@@ -79,7 +79,7 @@ test('every result names the selected members that are away, and quorums ignore 
   expect(await act({ idempotencyKey: 'first' })).toEqual(results[0]);
 }, 120_000);
 
-test('requireAll aborts while an enrolled member is away or quarantined', async () => {
+test('requireAll aborts while an enrolled member is offline or quarantined', async () => {
   const { mesh, home, boot, own } = await start();
   const ALL = { ...SAFE, requireAll: true };
   await (await boot('kiosk')).stop();
@@ -127,7 +127,7 @@ test('a member that fails is retried, and never gets an older value after a newe
   expect(broken.versions).toEqual([2, 3, 4]);
 }, 120_000);
 
-test('values follow their selectors, survive a restore, and can be cleared', async () => {
+test('current values apply to the selected members until cleared, even after a restore', async () => {
   const before = await start();
   await before.boot('eu-1', { labels: { zone: 'eu' } });
   expect((await before.mesh.cascade(Switch, { version: 1 }, KEEP)).kept).toBe(true);
@@ -151,7 +151,7 @@ test('values follow their selectors, survive a restore, and can be cleared', asy
   expect(late.versions).toEqual([4]);
 }, 120_000);
 
-test('a value is kept if the fleet dies between the commit and its result', async () => {
+test('an action kept as the current value survives a fleet crash between the commit and its result', async () => {
   const before = await start();
   const home = newHome();
   const commit = () =>
@@ -163,7 +163,7 @@ test('a value is kept if the fleet dies between the commit and its result', asyn
   await soon(() => expect(own).toEqual([7]));
 }, 120_000);
 
-test('a halt and an exhausted budget hold the current value back', async () => {
+test('a halt or an exhausted budget delays delivery of the current value', async () => {
   const { app, mesh, home, boot, warnings } = await start({ budget: { usd: 1 } });
   await mesh.act(Switch, { version: 1 }, KEEP);
   await command(home, 'halt', 'agent:edge/halted');
@@ -219,7 +219,7 @@ test('a policy can deny a returning member the current value, and the ledger has
   expect(deliveries().filter(({ operation }) => operation === idempotencyKey)).toMatchObject(delivery);
 }, 120_000);
 
-test("contradictory options and an end user's value are refused", async () => {
+test('keeping a current value is refused for an end user or with contradictory options', async () => {
   const { app, mesh, own } = await start();
   const bad = [
     { requireAll: true, quorum: 0.5 },

@@ -118,7 +118,7 @@ export function accountingTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a gather with a priority feeds and obeys breakers and degraded modes', async () => {
+  it('a gather with a priority updates and obeys circuit breakers and degraded modes', async () => {
     const place = await newPlace();
     const app = await place.open(shop([lead((_, ctx) => ctx.gather(Vote, {}, { priority: 1 }), { maxAttempts: 1 })]));
     const names = (prefix, length) => Array.from({ length }, (_, i) => `${prefix}-${i}`);

@@ -61,7 +61,7 @@ test('members commit once, not before the target time, and a repeated key return
   ]);
 });
 
-test('a member that keeps throwing aborts the others, is quarantined, and is invited again once healed', async () => {
+test('a member that keeps throwing is quarantined until it is healed', async () => {
   const [good, events] = [recorder(), []];
   const app = await opened(edge(acting('bad', recorder(refusing).handlers), acting('good', good.handlers)), {
     onEvent: (event) => events.push(event),
@@ -93,7 +93,7 @@ test('a member that hangs is aborted through its signal, and one that fails in c
   expect(hung.calls).toEqual(['abort hung late']);
 });
 
-test('an agent that spins is interrupted, and the next instance is still called', async () => {
+test('an agent in a busy loop is interrupted without blocking the next instance', async () => {
   const called = [];
   const spin = (_payload, { member }) => {
     called.push(member);

@@ -7,7 +7,7 @@ import { command, recorder, SAFE, Switch } from './meshes.ts';
 const Job = defineContract('job', Type.Object({}));
 const sizes = ({ phases }) => phases.map(({ name, result }) => `${name} ${result.counts.committed}`);
 
-test('a wave widens from a handler, and stops at its first failed phase on the command line', async ({ annotate }) => {
+test('a wave cascade runs growing phases until one fails', async ({ annotate }) => {
   await annotate('waits for three target times');
   const { calls, handlers } = recorder(({ version }) => version > 0 || Promise.reject(new Error('no such version')));
   const gateway = agent('gateway', { actions: [Switch], instances: 61 }, handlers);
@@ -28,7 +28,7 @@ test('a wave widens from a handler, and stops at its first failed phase on the c
   await expect(app.mesh.cascade(Switch, { version: 1 }, { members: ['nobody'] })).rejects.toMatchObject({ code: 'no-members' });
 });
 
-test('priority-first goes on after a failed class, and a repeat invites nobody twice when classes have changed', async () => {
+test('a priority-first cascade continues after a failed class and invites no member twice when repeated', async () => {
   const stored = new Map();
   const run = (classes, phasesMax) =>
     runCascade(

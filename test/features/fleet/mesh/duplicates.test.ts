@@ -19,7 +19,7 @@ async function start() {
   return { app, api, log, options };
 }
 
-test('the replaced one of two clients is reported, and waits until the other has left', async () => {
+test('a client that is replaced by a duplicate is reported and waits for it to leave', async () => {
   const { app, api, log, options } = await start();
   const first = await remote(options);
   const second = await remote(options);

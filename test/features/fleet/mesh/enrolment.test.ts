@@ -48,7 +48,7 @@ const refusal = (joining) =>
     ({ code }) => code,
   );
 
-test('an expired token enrols nothing, and its keys keep their names and contracts until they are revoked', async () => {
+test('an expired token enrols no new key, but its enrolled keys stay valid until revoked', async () => {
   const { api, app, key, kiosk, token, expiresAt, joined, errors } = await enrolBriefly('ttlMs', { grantMs: HOUR });
   await expect.poll(() => Date.now(), PATIENT).toBeGreaterThan(expiresAt);
   expect(await refusal(kiosk(otherKey()))).toBe('token-expired');
@@ -92,7 +92,7 @@ test.each(['id', 'token'])('a token that no longer decrypts is revoked by its %s
   await expect(kiosk()).rejects.toThrow('the token is revoked');
 });
 
-test('a key that was registered without a grant gets one when it joins, and keeps it through a restore elsewhere', async () => {
+test('a key registered without a grant receives a durable one when it joins', async () => {
   const { api, app, kiosk, directory } = await start();
   const { joined } = await kiosk();
   await joined.leave();
@@ -112,7 +112,7 @@ test('a key that was registered without a grant gets one when it joins, and keep
   expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
 });
 
-test('an enrolled key needs no token, and naming it without having it admits nobody', async () => {
+test('an enrolled key joins without a token, but only with proof of possession', async () => {
   const { api, kiosk } = await start();
   await expect(kiosk({ token: undefined })).rejects.toThrow('no token was given, and the key is not enrolled');
   await (await kiosk()).joined.leave();
@@ -129,7 +129,7 @@ test('an enrolled key needs no token, and naming it without having it admits nob
   await expect(kiosk({ token: undefined })).rejects.toThrow('several fleets');
 });
 
-test('a grant is at least as long as its token', async () => {
+test('a grant lasts at least as long as its token', async () => {
   const { app } = await start();
   const { out } = await command(app.home, ...'mesh token kiosk-* --contract switch --ttl 1h --grant 365d'.split(' '));
   const { expiresAt, grantExpiresAt } = JSON.parse(out);

@@ -33,7 +33,7 @@ async function gather(members: string[], answer, { packs = true, ...options } = 
   return { bytes, replies: Object.fromEntries(replies) };
 }
 
-test('equal answers of an unchanged list of members cost the same for 60 members and for 3,000', async () => {
+test('traffic for identical answers is the same for 60 members and for 3,000', async () => {
   const repeated = async (size: number) => (await gather(names(size), () => 'yes'), gather(names(size), () => 'yes'));
   const [few, many] = [await repeated(60), await repeated(3000)];
   expect(Object.keys(many.replies)).toEqual(names(3000));
@@ -51,7 +51,7 @@ test('each member keeps its own answer or error, also after the list has changed
   }
 });
 
-test('a quorum does not fill up with the first distinct answer', async () => {
+test('a quorum is not filled only with copies of the first answer', async () => {
   const { replies } = await gather(names(100), (i: number) => i % 2, { quorum: 0.5 });
   expect(Object.values(replies).filter((value) => value === 1)).toHaveLength(25);
 });

@@ -125,7 +125,7 @@ test('an exhausted budget suspends a handler and refuses other callers, except f
   ]);
 });
 
-test('a simulation takes the result from onMesh, and says so without it', async () => {
+test('a simulation requires onMesh to supply mesh results', async () => {
   const definition = edge([lead(async (_, ctx) => (await ctx.act(Switch, { version: 3 })).reason)]);
   const onMesh = (kind, type, data) => ({ reason: `${kind} ${type} ${data.version}` });
   await simulateFleet(definition, { seeds: 3, onMesh }, async (app) =>

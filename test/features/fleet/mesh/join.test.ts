@@ -127,7 +127,7 @@ test('a commitLog that cannot be used is refused at the start', async () => {
   expect(await namesOf(app)).toEqual(['idle']);
 });
 
-test.each(['before', 'after'])('a state directory that is unwritable from %s the join costs only a warning', async (when) => {
+test.each(['before', 'after'])('joining only warns if the state directory becomes unwritable %s the join', async (when) => {
   const app = await opened(edge);
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
@@ -141,7 +141,7 @@ test.each(['before', 'after'])('a state directory that is unwritable from %s the
   expect(warn.mock.calls).toEqual([[expect.stringContaining('kept only in memory'), 'SkeinWarning']]);
 });
 
-test('a key that the fleet no longer has runs again after a day, unless commitLog is set', async () => {
+test('an idempotency key that the fleet has lost runs again after a day, unless commitLog is set', async () => {
   let log = '';
   const actAfter = async (hours, isChosen = false) => {
     const app = await opened(edge);
@@ -218,7 +218,7 @@ test('joinMesh refuses a name that is taken, and says when no fleet runs', async
   });
 });
 
-test('only its user reaches the socket, and a bad line gets an error and harms nobody', async () => {
+test('the join socket is private to its owner and rejects malformed lines', async () => {
   const app = await opened(edge);
   const path = readFileSync(join(app.home, 'members-edge.path'), 'utf8');
   expect([path, dirname(path)].map((one) => statSync(one).mode & 0o777)).toEqual([0o600, 0o700]);
@@ -249,7 +249,7 @@ test('only its user reaches the socket, and a bad line gets an error and harms n
   expect((await gather).answers).toMatchObject([{ member: 'voter', value: 'yes' }]);
 });
 
-test('a line client hears the decision early, and its outcomes are counted as it reports them', async ({ annotate }) => {
+test('a line-protocol client receives the decision early and reports its own outcomes', async ({ annotate }) => {
   await annotate('waits for the target time');
   const app = await opened(edge);
   const [client, dying, steady] = [lineClient(app), lineClient(app), recorder()];

@@ -97,7 +97,7 @@ test('members of one connection share signatures, and a proof shows their key an
   expect((await app.mesh.gather(Vote, {})).answers).toHaveLength(1);
 });
 
-test('a token alone takes neither a name with a stored key nor that of a connected member', async () => {
+test('a token alone cannot claim the name of a registered or connected member', async () => {
   const { app, url, token } = await serve();
   const key = join(newHome(), 'member.key');
   const owner = await remote({ url, token, key, members: ['gate'], ...voter });
@@ -128,7 +128,7 @@ test('a token alone takes neither a name with a stored key nor that of a connect
   expect(reloaded.joined.publicKey).not.toBe(page.joined.publicKey);
 });
 
-test('a key is rotated on request without losing work, and by itself after 30 days', async () => {
+test('a key is rotated without losing work, on request or automatically after 30 days', async () => {
   const { app, url, token } = await serve();
   const items = new Map();
   const key = { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
@@ -192,7 +192,7 @@ test('a forged, replayed or unsigned answer does not count, and nobody is quaran
   expect((await app.mesh.members()).filter(({ state }) => state !== 'up')).toEqual([]);
 });
 
-test('two different signed answers to one call quarantine the member through a restart, and are kept as evidence', async () => {
+test('a member that signs two different answers to one call is durably quarantined, with evidence', async () => {
   let app = await open();
   const key = newKey();
   const client = await keyHolder(app, key, 'gate', { temporary: true });
@@ -226,7 +226,7 @@ test('two different signed answers to one call quarantine the member through a r
   expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'up' });
 });
 
-test('three invalid answers in a row quarantine a member, also when only a client has the contract; errors do not', async () => {
+test('three consecutive invalid answers quarantine a member, but errors do not', async () => {
   const app = await open();
   const client = await connectFleet({ home: app.home });
   let round = 0;
@@ -267,7 +267,7 @@ test('a statement that is padded with repeated answers is refused', async () => 
   expect((await gathering).answers).toEqual([]);
 });
 
-test('a rotation waits for that of another process and takes its key, and breaks the lock of a crashed one', async () => {
+test("concurrent key rotations share one new key, and break a crashed process's lock", async () => {
   const [path, copy] = [join(newHome(), 'member.key'), join(newHome(), 'member.key')];
   const key = await SigningKey.open(path);
   writeFileSync(copy, readFileSync(path));
@@ -428,7 +428,7 @@ test('a worker signs its results, also across a rotation that overtakes one of t
   ]);
 });
 
-test("a caller's schema counts only against the members that declared the same one", async () => {
+test("answers are validated against a caller's schema only for members that declared it", async () => {
   const api = await startApi({ fleets: [fleet({ name: 'edge', agents: [idle] })] });
   onTestFinished(() => api.close());
   const [app] = api.fleets;

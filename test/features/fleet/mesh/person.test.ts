@@ -14,7 +14,7 @@ async function start(options = {}) {
   return { api, app: api.fleets[0] };
 }
 
-it('only a named holder of the role answers, once, and an invalid answer can be corrected', async () => {
+it('a human member accepts one valid answer, and only from a named holder of the role', async () => {
   const { api, app } = await start();
   const quoted = app.call(Quote, { item: 'tea' });
   const [question] = await questions(api);
@@ -55,7 +55,7 @@ it('declining fails the request with its reason, which neither a dead letter nor
   expect((await quoted).message).toContain('ada declined');
 });
 
-it('a person holds up nothing that does not need them, and gets an hour otherwise', async () => {
+it('a human member delays only gathers that need their answer, for up to an hour', async () => {
   const { api, app } = await start();
   expect((await app.mesh.members()).find(({ name }) => name === 'desk')).toMatchObject({ kind: 'person', class: 'F' });
   expect(await app.mesh.gather(Vote, REFUND, { quorum: { count: 1 } })).toMatchObject({ unanswered: ['reviewer'] });
@@ -99,7 +99,7 @@ it.for([
   expect((await ended).code).toBe(0);
 });
 
-it('an answer counts only for its own person if several have the same message', async () => {
+it('an answer counts for only one of several human members who got the same message', async () => {
   const Start = defineContract('start', Type.Object({}));
   const sender = agent('sender', { inputs: [Start], outputs: [Vote] }, (_, ctx) => ctx.emit(Vote, REFUND));
   const people = ['a', 'b', 'c'].map((name) => person(name, { offers: [Vote], role: name === 'b' ? 'operator' : 'approver' }));
@@ -129,7 +129,7 @@ it('a question whose gather was lost expires by itself', async () => {
   await expect(asked).rejects.toMatchObject({ reason: 'expired' });
 });
 
-it("a handler's question survives a restart, and goes when its message is cancelled or its user erased", async () => {
+it("a handler's question survives a restart, but not a cancellation or its user's erasure", async () => {
   const { api, app } = await start();
   const { id } = await app.send(Decide, REFUND);
   const [question] = await questions(api);
@@ -151,7 +151,7 @@ it("a handler's question survives a restart, and goes when its message is cancel
   expect(filesWith(api.home, 'Zanzubar')).toEqual([]);
 });
 
-it('policies and halts keep questions from a person', async () => {
+it('policies and halts block questions to a human member', async () => {
   const { api, app } = await start({ policy: `forbid (principal, action == Action::"${Ask.type}", resource);` });
   await expect(app.mesh.ask('why?', { members: ['desk'] })).rejects.toMatchObject({ code: 'denied' });
   await command(api.home, 'halt', 'agent:office/desk');

@@ -48,7 +48,7 @@ async function accessWith(options, yaml = '') {
   });
 }
 
-test('members act, answer and spend, with contracts or with their types', async () => {
+test('remote members can act, answer and report spending, given contracts or type names', async () => {
   const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
   const { calls, handlers } = recorder((_payload, { spend }) => (spend({ usd: 0.25 }), 'ready'));
   const answer = (_payload, { member, spend }) => (spend({ tokens: 3 }), member);
@@ -193,7 +193,7 @@ test('a result does not wait for members that fall silent before or after their 
   ]);
 });
 
-test('a halt stops a member that has the decision, and an answer that is running', async () => {
+test("a halt stops a member's pending commit and its running answer", async () => {
   const { app, url, token } = await start();
   const { calls, handlers } = recorder((_payload, ctx) => void contexts.push(ctx));
   const contexts = [];
@@ -229,7 +229,7 @@ test('a machine that follows a halt reports that its remote members may still wo
   expect((await command(served, 'halt', 'all')).out).toContain('a remote member that is cut off may work');
 });
 
-test('when its lease ends, a member that is cut off aborts its decided action and its answer, is dropped, and returns', async () => {
+test('a disconnected member aborts its work when its lease expires, then rejoins', async () => {
   const { app, url, tokenFor, joinedMembers } = await start();
   const link = await startLink(url);
   const contexts = [];
@@ -259,7 +259,7 @@ test('when its lease ends, a member that is cut off aborts its decided action an
   await soon(() => expect(joined.isConnected).toBe(true));
 }, 60_000);
 
-test('a member that reconnects replaces its dead connection, commits a decided action once, and repeats its spending', async () => {
+test('a member that reconnects commits a decided action once and resends its spending', async () => {
   const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
   const link = await startLink(url);
   let context;
@@ -327,7 +327,7 @@ test('a member that cannot store the id of an action does not commit it', async 
   expect(calls).toEqual(['abort a routes-1']);
 });
 
-test('a member commits once if a forgetful fleet repeats an action that it is still waiting to commit', async () => {
+test('a member commits once if a fleet that lost its state resends a pending action', async () => {
   const [first, second] = [await start(), await start()];
   const link = await startLink(first.url);
   const contexts = [];
@@ -418,7 +418,7 @@ test('a connection ends with its token, and the member returns with a new one', 
   );
 });
 
-test('a remote client cannot use the internal lines, report for others or skip its admission', async () => {
+test('a remote client cannot send internal messages, report for others or skip admission', async () => {
   const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
   const hello = { type: 'hello', version: 1, host: 'x' };
   for (const line of [hello, { type: 'frame', frame: {} }, { type: 'admit', token }, 'not JSON']) {

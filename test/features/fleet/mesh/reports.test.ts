@@ -3,7 +3,7 @@ import { agent, fleet } from '../../../../src/entry/index.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, recorder, Switch, terminalCommand, Vote } from './meshes.ts';
 
-test('the KPIs count each operation once and survive a restart, and nothing passes unmeasured', async ({ annotate }) => {
+test('KPIs count each operation once across a restart, and never pass without a measurement', async ({ annotate }) => {
   await annotate('opens a fleet twice, and waits for a target time');
   const home = newHome();
   const { handlers } = recorder((_, ctx) => ctx.member === 'gateway.4' && ctx.conflict('too new'));

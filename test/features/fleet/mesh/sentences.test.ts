@@ -3,7 +3,7 @@ import { agent, fleet } from '../../../../src/entry/index.ts';
 import { opened } from '../running-fleets.ts';
 import { command, joined, recorder, Switch } from './meshes.ts';
 
-test('sentences name members, and change them only when the next one confirms the plan', async ({ annotate }) => {
+test('a natural-language command changes members only after confirmation', async ({ annotate }) => {
   await annotate('runs many commands');
   const { handlers } = recorder();
   const app = await opened(fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 3 }, handlers)] }));

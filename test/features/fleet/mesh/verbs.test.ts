@@ -20,7 +20,7 @@ async function shop(agents = [idle], options = {}) {
   return { place, app, mesh: app.mesh };
 }
 
-it('a broadcast counts receipts and acknowledgements, and names everyone else', async () => {
+it('a broadcast counts receipts and acknowledgements, and lists the missing members', async () => {
   const got = [];
   const screen = agent(
     'screen',
@@ -95,7 +95,7 @@ it('a question goes to a sample, whose equal answers are grouped', async () => {
   await expect(mesh.ask('hash?', { sample: 0 })).rejects.toMatchObject({ code: 'invalid-option' });
 });
 
-it('tasks go to idle members, whole, and a repeated key runs nothing, also after a restart', async () => {
+it('delegated tasks go to idle members and run once per idempotency key, even after a restart', async () => {
   const { place, app } = await shop();
   const [calls, release] = [[], Promise.withResolvers()];
   const answer = async ({ text }, { member }) => (calls.push(member), await release.promise, text);
@@ -117,7 +117,7 @@ it('tasks go to idle members, whole, and a repeated key runs nothing, also after
   await expectVerified(place);
 }, 60_000);
 
-it('a key runs nothing again after 10,000 later operations have displaced its result', async () => {
+it('an idempotency key still deduplicates after 10,000 later operations have evicted its result', async () => {
   const { place, app } = await shop();
   let calls = 0;
   const member = {
@@ -147,7 +147,7 @@ it('a key runs nothing again after 10,000 later operations have displaced its re
   expect(calls).toBe(2);
 }, 120_000);
 
-it('only an idempotent member hands a failed task on, and only to another such member', async () => {
+it('a failed task is reassigned only between idempotent members', async () => {
   const { app, mesh } = await shop();
   const calls = [];
   const answer = ({ text, taskId }, { member, signal }) => {
@@ -173,7 +173,7 @@ it('only an idempotent member hands a failed task on, and only to another such m
   expect(calls).toHaveLength(2);
 }, 60_000);
 
-it('interrupting skein delegate cancels the task, and its key runs nothing again', async () => {
+it('interrupting skein delegate cancels the task, which its idempotency key does not restart', async () => {
   const { place, app, mesh } = await shop();
   const signals = [];
   const answer = (_, { signal }) => (signals.push(signal), once(signal, 'abort'));
@@ -191,7 +191,7 @@ it('interrupting skein delegate cancels the task, and its key runs nothing again
   expect(signals).toHaveLength(1);
 }, 60_000);
 
-it('a task ends with its signal, and with an HTTP request unless that has a key', async () => {
+it('a task is cancelled by its abort signal, or by an aborted HTTP request without an idempotency key', async () => {
   const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [idle] })] });
   onTestFinished(() => api.close());
   const [[app], signals, release] = [api.fleets, [], Promise.withResolvers()];
@@ -278,7 +278,7 @@ it('forbidden, halted and quarantined members get nothing, and the ledger names 
   expect([...got]).toEqual(['free']);
 }, 120_000);
 
-it('an exhausted budget stops each verb, and a finished task still returns its result', async () => {
+it("an exhausted budget blocks each mesh command, but still returns a finished task's result", async () => {
   const { place, app, mesh } = await shop([idle], { budget: { usd: 1 } });
   let calls = 0;
   await joined(app, { members: ['paid'], offers: ALL, answer: (_, { spend }) => (spend({ usd: 2 }), (calls += 1)) });
@@ -290,7 +290,7 @@ it('an exhausted budget stops each verb, and a finished task still returns its r
   expect(await cli(place, 'top')).toMatchObject({ code: 0, health: { active: 1 }, budget: { exhausted: true } });
 });
 
-it('commands and sentences reach the members, and leave the text as it is', async () => {
+it('CLI and natural-language commands deliver their text to members unchanged', async () => {
   const { place, app } = await shop([idle, agent('desk', { offers: [Delegate] }, () => 'line 1\nline 2')]);
   const got = [];
   await joined(app, {
@@ -323,7 +323,7 @@ it('commands and sentences reach the members, and leave the text as it is', asyn
   expect(await say('freeze desk')).toMatchObject({ code: 1 });
 }, 120_000);
 
-it("an operator uses the verbs over HTTP in the token's name", async () => {
+it("mesh commands over HTTP are attributed to the operator's token", async () => {
   const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [agent('desk', { offers: ALL }, ({ from }) => from)] })] });
   onTestFinished(() => api.close());
   const post = async (verb, body, options = {}) =>

@@ -8,7 +8,7 @@ import { openPartitions, until } from './partitions.ts';
 const fields = Type.Object({ key: Type.String(), to: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
 const keyed = (name, terms = {}) => defineContract(name, fields, { orderingKey: 'key', ...terms });
 const [Job, Hop, Ask, Done] = [keyed('job'), keyed('hop'), keyed('ask'), keyed('done')];
-const of = (...agents) => fleet({ name: 'test', agents });
+const fleetWith = (...agents) => fleet({ name: 'test', agents });
 const hopper = agent('hopper', { inputs: [Job], outputs: [Hop] }, ({ key, to, n = 0 }, ctx) =>
   ctx.emit(Hop, { key: to, to: key, n }),
 );
@@ -16,7 +16,7 @@ const range = (length) => Array.from({ length }, (_, i) => i);
 const statusOf = async (running, name) => (await running.status()).agents.find((one) => one.name === name);
 
 describe('a fleet of several partitions', { timeout: 120_000 }, () => {
-  it.each([1, 2, 3])('loses, doubles and reorders nothing under lost requests and restarts (seed %i)', async (seed) => {
+  it.each([1, 2, 3])('never loses, duplicates or reorders messages under lost requests and restarts (seed %i)', async (seed) => {
     const counter = agent(
       'counter',
       { offers: [Ask], state: 0, maxAttempts: 1 },
@@ -30,7 +30,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       { inputs: [Job], order: 'all', state: [] },
       ({ n }, ctx) => (ctx.setState([...ctx.state, n]), ctx.state),
     );
-    const running = await openPartitions(of(hopper, receiver, counter, total), { seed, faults: 0.1 });
+    const running = await openPartitions(fleetWith(hopper, receiver, counter, total), { seed, faults: 0.1 });
     const pick = () => `k${Math.floor(running.random() * 6)}`;
     const jobs = range(90).map((n) => ({ key: pick(), to: pick(), n }));
     const receipts = [];
@@ -62,7 +62,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const seen = [];
     const both = agent('both', { inputs: [Job, Hop] }, ({ key, n }) => void seen.push([key, n]));
     const running = await openPartitions(
-      of(
+      fleetWith(
         both,
         agent('audit', { inputs: [Job], order: 'all' }, () => {}),
       ),
@@ -74,7 +74,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   });
 
   it('recognises an idempotency key that comes with another ordering key, and refuses bad input', async () => {
-    const running = await openPartitions(of(agent('echo', { offers: [Ask] }, ({ key }) => key)));
+    const running = await openPartitions(fleetWith(agent('echo', { offers: [Ask] }, ({ key }) => key)));
     const { id } = await running.send(Ask, { key: running.keyIn(1) }, 'once');
     expect(await running.send(Ask, { key: running.keyIn(2) }, 'once')).toEqual({ id, conflict: true });
     expect(await running.call(Ask, { key: running.keyIn(1) }, 'once')).toBe(running.keyIn(1));
@@ -94,7 +94,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       ),
     );
     const running = await openPartitions(
-      of(
+      fleetWith(
         caller,
         agent('echo', { offers: [Ask] }, ({ n }) => n),
       ),
@@ -113,7 +113,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       for (const _ of range(4)) n.push(await ctx.waitForSignal('word'));
       ctx.emit(Done, { key, n });
     });
-    const running = await openPartitions(of(hopper, waiter), { faults: 0.1 });
+    const running = await openPartitions(fleetWith(hopper, waiter), { faults: 0.1 });
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
     await running.result(id);
     expect(await Promise.all(['a', 'b'].map((word) => running.signal(id, 'word', word)))).toEqual([true, true]);
@@ -142,7 +142,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       { offers: [Job] },
       async ({ to }, ctx) => (await ctx.call(Ask, { key: to }), ctx.waitForSignal('word')),
     );
-    const running = await openPartitions(of(caller, waiter));
+    const running = await openPartitions(fleetWith(caller, waiter));
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
     await until(async () => (await running.records('want')).length === 2);
     await running.signal(id, 'word', 'late');
@@ -156,7 +156,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     );
     const caller = agent('caller', { inputs: [Job] }, ({ to }, ctx) => ctx.call(Ask, { key: to }));
     const running = await openPartitions(
-      of(
+      fleetWith(
         hopper,
         bouncer,
         caller,
@@ -172,9 +172,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     expect(await running.cancel(id)).toBe(false);
   });
 
-  it('fails a call that comes back to the key of its caller through another partition', async () => {
+  it("fails a cross-partition call cycle that returns to the caller's ordering key", async () => {
     const relay = agent('relay', { offers: [Ask] }, ({ key, to }, ctx) => ctx.call(Ask, { key: to, to: key }));
-    const running = await openPartitions(of(relay));
+    const running = await openPartitions(fleetWith(relay));
     await expect(running.call(Ask, { key: running.keyIn(1), to: running.keyIn(2) })).rejects.toThrow('would deadlock');
   });
 
@@ -184,7 +184,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       if (isBroken && hop.n === 1) throw new NonRetryableError('broken');
       ctx.emit(Done, hop);
     });
-    const running = await openPartitions(of(hopper, fragile));
+    const running = await openPartitions(fleetWith(hopper, fragile));
     const consume = async () => {
       const seen = [];
       await running.settled();
@@ -200,7 +200,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     await expect(running.retry(key)).rejects.toThrow('does not exist');
   });
 
-  it('forwards a gated message once it has passed the gate', async () => {
+  it('forwards a message only after it has passed the policy gate', async () => {
     const Pay = keyed('test.intent.pay.v1', { risk: 'gated' });
     const paid = [];
     const clerk = agent('clerk', { inputs: [Job], outputs: [Pay] }, ({ to, n }, ctx) => ctx.emit(Pay, { key: to, n }));
@@ -228,7 +228,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const slow = agent('slow', { inputs: [Job], concurrency: 2, timeoutMs: Infinity }, async () => {
       await new Promise((resolve) => (most = Math.max(most, release.push(resolve))));
     });
-    const running = await openPartitions(of(slow));
+    const running = await openPartitions(fleetWith(slow));
     await Promise.all(range(24).map((n) => running.send(Job, { key: `k${n}` })));
     expect(await statusOf(running, 'slow')).toMatchObject({ running: 2, waiting: 22 });
     for (const left of range(24).toReversed()) {
@@ -242,7 +242,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   it('pauses a producer while the queue of its consumer in another partition is full', async () => {
     const go = Promise.withResolvers();
     const slow = agent('slow', { inputs: [Hop], waitingMax: 4, timeoutMs: Infinity }, () => go.promise);
-    const running = await openPartitions(of(hopper, slow));
+    const running = await openPartitions(fleetWith(hopper, slow));
     const job = { key: running.keyIn(1), to: running.keyIn(2) };
     for (const _ of range(4)) await running.call(Job, job);
     await until(async () => (await statusOf(running, 'slow')).waiting === 3 && (await running.records('outbound')).length === 0);
@@ -256,9 +256,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
 
   it('holds a message for a partition whose code does not have its agent yet', async () => {
     const added = agent('added', { inputs: [Hop] }, () => {});
-    const running = await openPartitions(of(hopper, added));
+    const running = await openPartitions(fleetWith(hopper, added));
     await running.stop(2);
-    await running.start(2, of(hopper));
+    await running.start(2, fleetWith(hopper));
     await running.call(Job, { key: running.keyIn(1), to: running.keyIn(2) });
     await until(() => running.notices.some((detail) => detail.includes('no agent added')));
     expect((await running.status()).open).toBe(1);

@@ -19,7 +19,7 @@ function version(number: number, { name = 'worker', work = (_id): unknown => nul
   return fleet({ name: 'app', agents: [worker] });
 }
 
-test('a new definition takes over: running steps finish once, and old handles, waits and subscriptions continue', async () => {
+test("replacing a fleet's definition preserves running steps, handles, waits and subscriptions", async () => {
   vi.stubEnv('NODE_ENV', 'development');
   onTestFinished(() => void vi.unstubAllEnvs());
   const [home, release, ids, told] = [newHome(), Promise.withResolvers(), [], []];
@@ -46,7 +46,7 @@ test('a new definition takes over: running steps finish once, and old handles, w
   await expect(current.call(Ask, {})).rejects.toMatchObject({ code: 'closed' });
 });
 
-test('no input is lost or doubled while definitions replace each other', async () => {
+test('no input is lost or duplicated while the definition is replaced', async () => {
   const [home, ids] = [newHome(), []];
   const work = (id) => ids.push(id);
   const app = await opened(version(0, { work }), { home });

@@ -19,7 +19,7 @@ it("a fleet's conflict rule resolves two values", async () => {
   await expect.poll(() => values(app)).toEqual(['200']);
 });
 
-it('fleets in a consensus group recall the agreed value, and the other is a dead letter', async () => {
+it('fleets in a consensus group recall the agreed value and dead-letter the losing one', async () => {
   const home = newHome();
   const members = [];
   for (const name of ['a', 'b']) {

@@ -33,7 +33,7 @@ it('a gather in a halted fleet does not wait for the ledger', async () => {
   expect((await app.mesh.gather(Vote, {})).failures).toMatchObject([{ error: 'global is HALTED' }]);
 });
 
-it('a kill loses neither what a joined member has spent nor the entries of gathers', async () => {
+it("a joined member's spending and the ledger entries of gathers survive a kill", async () => {
   const place = embeddedPlace();
   const kill = await place.up(`import { agent, defineContract, fleet, Type } from 'skein/fleet';
     export default fleet({ name: 'shop', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });`);
@@ -60,7 +60,7 @@ it('a kill loses neither what a joined member has spent nor the entries of gathe
   await expect.poll(async () => (await app.status()).budget.total.usd, PATIENT).toBe(3);
 });
 
-it('a report with a key counts once, also after a restart', async () => {
+it('a spending report with an idempotency key counts once, even after a restart', async () => {
   const place = embeddedPlace();
   for (const _ of ['first', 'repeat']) {
     const app = await place.open(fleet({ name: 'shop', agents: [idle] }));

@@ -71,7 +71,7 @@ describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
     }
   });
 
-  it('idleStateMs is checked, and only a fleet takes it', async () => {
+  it('idleStateMs is validated and accepted only by a fleet', async () => {
     const Ask = defineContract('ask', Type.Object({}));
     const options = { name: 'shop', agents: [agent('desk', { offers: [Ask] }, () => null)] };
     expect(() => fleet({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 5 } })).toThrow('idleStateMs');

@@ -7,10 +7,10 @@ import { ownFleetScenarios } from '../scenarios/own-fleet.ts';
 import { sharedFleetScenarios } from '../scenarios/shared-fleet.ts';
 
 describe('application scenarios on an embedded fleet', () => {
-  describe('that they share', () =>
+  describe('with one shared fleet', () =>
     sharedFleetScenarios(async (definition) => {
       const app = await definition.open({ home: newHome() });
       return [app, await connectFleet({ home: app.home })];
     }));
-  describe('of their own', () => ownFleetScenarios(embeddedPlace));
+  describe('with a separate fleet each', () => ownFleetScenarios(embeddedPlace));
 });

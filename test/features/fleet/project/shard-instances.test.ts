@@ -74,7 +74,7 @@ describe('the instances of a shard', () => {
     expect((await skein('logs', 'ops')).output).toContain('spawns fix-2: sale');
   });
 
-  it('follow incidents, but not while the shard is halted', async () => {
+  it('scale with incidents unless the shard is halted', async () => {
     const { definition, log, release } = held({ min: 0, max: 2 }, { kind: 'swat' });
     const events = [];
     const app = await fleet({ name: 'ops', agents: [definition] }).open({

@@ -34,7 +34,7 @@ const open = async (agents, options = {}) => {
 describe('shards in a fleet', () => {
   afterEach(() => Promise.all(opened.splice(0).map((app) => app.close())));
 
-  it('rank by scope, then by bid, which follows the goals, and only the winner runs', async () => {
+  it('award a request to one winner, ranked by scope and then by goal-weighted bid', async () => {
     const Priority = defineFlag('priority', { default: 'cost', values: ['cost', 'speed'] });
     const app = await open([
       named('data', { scope: { domain: 'data' }, bid: () => 9 }),
@@ -61,7 +61,7 @@ describe('shards in a fleet', () => {
     expect(await Promise.all(same)).toEqual(['main', 'main']);
   });
 
-  it('spread a burst', async () => {
+  it('share a burst of requests', async () => {
     const app = await open([
       named('a', { concurrency: 1 }),
       named('b', { kind: 'replica', concurrency: 1 }),
@@ -75,7 +75,7 @@ describe('shards in a fleet', () => {
     expect(new Set(await app.call(Alert, {}))).toEqual(new Set(['a', 'b']));
   });
 
-  it('retire a SWAT shard with its incident, which outlives a restart', async () => {
+  it('keep an incident-response shard across a restart until its incident ends', async () => {
     const agents = [named('swat', { kind: 'swat' }), named('data', { scope: { domain: 'data' } })];
     let app = await open(agents);
     const ask = (incident) => app.call(Fix, { domain: 'data', incident });
@@ -87,7 +87,7 @@ describe('shards in a fleet', () => {
     expect(await ask('7')).toBe('data');
   });
 
-  it('say why none takes a request, and negotiate again when it is retried', async () => {
+  it('explain why no shard accepts a request, and renegotiate when it is retried', async () => {
     const app = await open([
       named('swat', { kind: 'swat' }),
       named('data', { scope: { domain: 'data' } }),
@@ -103,7 +103,7 @@ describe('shards in a fleet', () => {
   });
 
   it.each([[{}], [{ maxAttempts: 1 }]])(
-    'pass on a failed request under the same keys, and leave no dead letter (step: %j)',
+    'reassign a failed request with the same idempotency keys and no dead letter (step: %j)',
     async (options) => {
       const keys = [];
       const work = (_, ctx) =>
@@ -151,7 +151,7 @@ describe('shards in a fleet', () => {
   it.each([
     [{}, NonRetryableError],
     [{ atMostOnce: true }, Error],
-  ])('pass on no final failure (%j)', async (options, Thrown) => {
+  ])('do not reassign a request after a non-retryable failure (%j)', async (options, Thrown) => {
     const app = await open([
       named('main', options, () => Promise.reject(new Thrown('no'))),
       named('standby', { kind: 'replica' }),
@@ -192,7 +192,7 @@ describe('shards in a fleet', () => {
     expect(await app.call(Fix, {})).toEqual(['ran', 'over-budget']);
   });
 
-  it('skip an exhausted budget, show why a request waits, and give it to a shard that is deployed later', async () => {
+  it('hold a request while budgets are exhausted, until another shard is deployed', async () => {
     const spender = (name, options) => named(name, { budget: { usd: 1 }, ...options }, (_, ctx) => (ctx.spend({ usd: 1 }), name));
     const agents = [spender('main', {}), spender('standby', { kind: 'replica' })];
     const app = await open(agents);
@@ -204,7 +204,7 @@ describe('shards in a fleet', () => {
     expect(await (await open([...agents, named('new')])).result(id)).toBe('new');
   });
 
-  it('are under the policy for the agent that asked', async () => {
+  it('are subject to the policy for the requesting agent', async () => {
     const policy = 'forbid (principal == Agent::"agent:ops/triage", action, resource == Resource::"agent:ops/main");';
     const app = await open(
       [named('main'), named('standby', { kind: 'replica' }), agent('triage', { offers: [Alert] }, (_, ctx) => ctx.call(Fix, {}))],
@@ -332,7 +332,7 @@ describe('shards in a fleet', () => {
     expect([failing, keys]).toEqual([undefined, [keys[0], keys[0]]]);
   });
 
-  it('refuse what cannot work', async () => {
+  it('reject invalid definitions', async () => {
     expect(() => named('a', { kind: 'geographic' })).toThrow('needs a region');
     expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
     expect(() => shardFromDefinition({ name: 'a', work: { a() {} }, requires: { a: { trust: 2 } } })).toThrow('"requires"');

@@ -52,7 +52,7 @@ function newPlace() {
 describe('in an embedded fleet', () => {
   storedCopiesTests(newPlace);
 
-  it('the input, three steps and the result share one copy, and the archive has one more', async () => {
+  it('stores a value that the input, three steps and the result share once, plus once in the archive', async () => {
     const place = newPlace();
     const { app, item, inFlight, finished } = await countCopies(place, (...args) => place.copies(...args));
     expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);

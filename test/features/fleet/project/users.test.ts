@@ -24,7 +24,7 @@ describe('the end users of an embedded fleet', () => {
       expect([await ask('ann'), await ask('bob')]).toEqual([['a secret'], []]);
     }));
 
-  it('have their common memories named and erased by the CLI, after the history is pruned', async () => {
+  it('have their shared memories listed and erased by the CLI, even after pruning', async () => {
     const app = await embeddedPlace().open(desk());
     const who = 'Zyxwell';
     await app.call(Say, { who, text: 'a tip by Quixobar', how: { scope: 'universal' } });
@@ -68,7 +68,7 @@ describe('the memory of a fleet without users', () => {
     ]);
   });
 
-  it('shows no rival value that a filter by tags excludes', async () => {
+  it('hides conflicting values that a tag filter excludes', async () => {
     const { learn, recall } = await open();
     const diet = (object, tag) => learn({ text: `diet is ${object}`, subject: 'diet', relation: 'is', object, tags: [tag] });
     await diet('halal', 'ann');
@@ -81,7 +81,7 @@ describe('the memory of a fleet without users', () => {
 describe('the policy log', () => {
   const quiet = (options) => fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
 
-  it('loses a message when that is pruned', async () => {
+  it("drops a message's entries when the message is pruned", async () => {
     const app = await embeddedPlace().open(quiet());
     await app.call(Plain, { text: 'Quixobar' });
     await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
@@ -92,7 +92,7 @@ describe('the policy log', () => {
     await expect.poll(pruned, { interval: 500 }).toEqual([]);
   });
 
-  it('loses a message after the retention period', async () => {
+  it("drops a message's entries after the retention period", async () => {
     const app = await embeddedPlace().open(quiet({ retention: { maxAgeMs: 2000 } }));
     await app.call(Plain, { text: 'Quixobar' });
     await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);

@@ -53,7 +53,7 @@ const racingFleet = (log) => `${PRELUDE}
 
 /** `newPlace` resolves with a place from `places.ts`. */
 export function ownFleetScenarios(newPlace) {
-  it('cron', async () => {
+  it('a cron schedule sends one message per tick', async () => {
     const ticks = [];
     const schedules = [{ cron: '* * * * * *', contract: Job, data: (at) => ({ key: 'k', n: at.getTime() }), catchUp: 'all' }];
     const definition = fleet({
@@ -66,7 +66,7 @@ export function ownFleetScenarios(newPlace) {
     expect([ticks[0] % 1000, ticks[1] - ticks[0]]).toEqual([0, 1000]);
   });
 
-  it('priority', async () => {
+  it('queued messages start in priority order', async () => {
     const gate = Promise.withResolvers();
     const order = [];
     const app = await (await newPlace()).open(apps(async ({ n }) => (order.push(n), gate.promise), { concurrency: 1 }));
@@ -78,7 +78,7 @@ export function ownFleetScenarios(newPlace) {
     expect(order).toEqual(['first', 9, 3, 0, -1]);
   });
 
-  it('send while the fleet is down', async () => {
+  it('messages sent while the fleet is down are handled in order when it starts', async () => {
     const place = await newPlace();
     const definition = apps(({ n }, ctx) => (ctx.setState(ctx.state + n), ctx.state + n), { state: '' });
     await (await place.open(definition)).close();
@@ -89,7 +89,7 @@ export function ownFleetScenarios(newPlace) {
     expect([queued, await client.result(id)]).toEqual([true, 'ab']);
   });
 
-  it('duplicate start on day 3', async () => {
+  it('a duplicate send on day 3 does not restart a waiting workflow', async () => {
     let starts = 0;
     const definition = apps(async (_, ctx) => {
       await ctx.step('welcome', () => (starts += 1));
@@ -113,7 +113,7 @@ export function ownFleetScenarios(newPlace) {
     });
   });
 
-  it('check of a deploy', async () => {
+  it('skein up --check detects a deploy that would break a waiting message', async () => {
     const source = (inserted) => `${PRELUDE}
       export default fleet({ name: 'apps', agents: [agent('job', { offers: [Job] }, async (_, ctx) => {
         ${inserted}
@@ -167,9 +167,9 @@ export function ownFleetScenarios(newPlace) {
       }
     };
 
-    it('race, all and any over steps, timers and calls', () => expectConsistent('race', 3));
-    it('repeated race', () => expectConsistent('rounds', 6));
-    it('keyed counter', async () => {
+    it('Promise.race, all and any over steps, timers and calls give consistent results', () => expectConsistent('race', 3));
+    it('a race in a loop gives consistent results', () => expectConsistent('rounds', 6));
+    it('a keyed counter counts each message exactly once', async () => {
       const { counted } = await killed();
       for (const key of [0, 1])
         expect(counted.filter((_, i) => i % 2 === key).toSorted((a, b) => a - b)).toEqual(range(3 * KILLS).map((n) => n + 1));

@@ -57,7 +57,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('parallel children', () => {
+  scenario('child calls run in parallel', () => {
     const all = Promise.withResolvers();
     let started = 0;
     const Square = offer('square', async ({ n }) => {
@@ -80,7 +80,7 @@ export function sharedFleetScenarios(open) {
     return (await find())[0].id;
   };
 
-  it('cancel reaches children', async () => {
+  it('cancelling a parent cancels its children', async () => {
     const { id } = await app.send(Parent, { key: 'cancelled' });
     const children = [await waitingChild('cancelled-1'), await waitingChild('cancelled-2')];
     expect(await other.cancel(id)).toBe(true);
@@ -88,7 +88,7 @@ export function sharedFleetScenarios(open) {
     for (const child of children) await stateOf(child).toBe('cancelled');
   });
 
-  it('signal to one child', async () => {
+  it('a signal reaches only the child that it addresses', async () => {
     const { id } = await app.send(Parent, { key: 'signalled' });
     const [first, second] = [await waitingChild('signalled-1'), await waitingChild('signalled-2')];
     await other.signal(second, 'go', 'second');
@@ -98,7 +98,7 @@ export function sharedFleetScenarios(open) {
     expect(await other.result(id)).toEqual(['first', 'second']);
   });
 
-  scenario('sliding window', () => {
+  scenario('callAll keeps a sliding window of concurrent calls', () => {
     const running = new Map();
     const Item = offer('item', async ({ n }) => {
       await new Promise((resolve) => running.set(n, resolve));
@@ -119,7 +119,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('mutex', () => {
+  scenario('an ordering key acts as a mutex', () => {
     const log = [];
     const Locked = offer('locked', async (_, ctx) => {
       await ctx.step('enter', () => log.push('enter'));
@@ -133,7 +133,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('early signal', () => {
+  scenario('a signal sent before its wait is delivered', () => {
     const gate = Promise.withResolvers();
     const Early = offer('early', async (_, ctx) => {
       await ctx.step('slow', () => gate.promise);
@@ -147,7 +147,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('50 ordered signals', () => {
+  scenario('50 signals arrive in order', () => {
     const Collect = offer('collect', async (_, ctx) => {
       const got = [];
       while (got.length < 50) got.push(await ctx.waitForSignal('item'));
@@ -160,7 +160,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('5,000 steps', () => {
+  scenario('a handler runs 5,000 steps once each', () => {
     let runs = 0;
     const Long = offer('long', async (_, ctx) => {
       let sum = 0;
@@ -174,7 +174,7 @@ export function sharedFleetScenarios(open) {
     return async () => expect([await other.call(Long, {}), runs]).toEqual([(4999 * 5000) / 2, 5000]);
   });
 
-  scenario('list by state over HTTP', () => {
+  scenario('messages can be listed by state over HTTP', () => {
     const Listed = offer('listed', ({ n }, ctx) => {
       if (n === 'failed') throw new NonRetryableError('as asked');
       return n === 'waiting' ? ctx.waitForSignal('go') : n;
@@ -189,7 +189,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('delayed send', () => {
+  scenario('a delayed message starts only after its delay', () => {
     const Remind = offer('remind', (_, ctx) => ctx.now);
     return async () => {
       const far = await other.send(Remind, { key: 'k' }, { delayMs: HOUR });
@@ -199,7 +199,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('step timeout', () => {
+  scenario('a step is aborted at its timeout on each attempt', () => {
     const signals = [];
     const hang = ({ signal }) => (signals.push(signal), sleep(HOUR, null, { signal }));
     const Slow = offer('slow', (_, ctx) => ctx.step('hang', hang, { timeoutMs: 30, maxAttempts: 2 }).catch(({ name }) => name));
@@ -209,7 +209,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('continue as new', () => {
+  scenario('a handler can continue as a new message', () => {
     const rounds = [];
     const Round = offer('round', async ({ key, n }, ctx) => {
       await ctx.step('work', () => rounds.push(n));
@@ -222,7 +222,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('clean-up on cancel', () => {
+  scenario("cancellation runs the child's cleanup before the parent's", () => {
     const log = [];
     const Worker = offer('worker', async (_, ctx) => {
       ctx.onAbort('stop', () => log.push('child stopped'));
@@ -242,7 +242,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('webhook callback', () => {
+  scenario('a webhook callback resumes its handler once', () => {
     const submitted = Promise.withResolvers();
     const Render = offer('render', async (_, ctx) => {
       const { url, result } = await ctx.callback({ timeoutMs: HOUR });
@@ -266,7 +266,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('debounce', () => {
+  scenario('debounce handles only the last message of a burst', () => {
     const searched = [];
     const Search = offer('search', ({ n }) => void searched.push(n), { debounce: { ms: 1000 } });
     return async () => {
@@ -276,7 +276,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('Date, Map, bytes and Error values', () => {
+  scenario('Date, Map, bytes and Error values survive steps, signals and state', () => {
     const values = () => ({ date: new Date(5), map: new Map([[1, 2n]]), bytes: Uint8Array.of(0, 255), error: new Error('kept') });
     const seen = [];
     const Values = offer('values', async (_, ctx) => {
@@ -296,7 +296,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('long polling loop', () => {
+  scenario('a long polling loop is not replayed after each wait', () => {
     let operations = 0;
     const Poll = offer('poll', async (_, ctx) => {
       for (let round = 1; ; round += 1) {
@@ -311,7 +311,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('query a running workflow', () => {
+  scenario("a running workflow's status can be queried", () => {
     const gate = Promise.withResolvers();
     const Order = offer('order', async (_, ctx) => {
       ctx.setStatus({ stage: 'packing' });
@@ -328,7 +328,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('publish progress', () => {
+  scenario('a handler streams its progress to a client', () => {
     const Import = offer('import', async (_, ctx) => {
       for (const percent of [0, 50, 100]) {
         await ctx.write({ percent });
@@ -346,7 +346,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('start a detached child before returning', () => {
+  scenario('a detached child outlives its parent', () => {
     const Signup = offer('signup', (_, ctx) => ctx.start(Child, { key: 'detached' }));
     return async () => {
       const { id } = await other.call(Signup, {});
@@ -356,7 +356,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('backoff policy', () => {
+  scenario("a step's retries follow its backoff policy", () => {
     const times = [];
     const flaky = () => {
       if (times.push(Date.now()) < 4) throw new Error('unavailable');
@@ -372,7 +372,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('restart from a step', () => {
+  scenario('a dead letter can be retried from an earlier step', () => {
     const ran = [];
     let price = -1;
     const Bill = offer('bill', async (_, ctx) => {
@@ -391,20 +391,20 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  it('signal by business id', async () => {
+  it('a signal can address a message by its business id', async () => {
     await app.send(Child, { key: 'business' }, { id: 'invoice-2031' });
     expect(await other.signal('invoice-2031', 'go', 'paid')).toBe(true);
     expect(await other.result('invoice-2031')).toBe('paid');
   });
 
-  it('filter by own attribute', async () => {
+  it('messages can be filtered by a custom attribute', async () => {
     for (const n of range(4))
       await app.send(Child, { key: `f${n}` }, { id: `f${n}`, attributes: { plan: n % 2 ? 'pro' : 'free' } });
     const names = async () => (await other.find({ attributes: { plan: 'pro' } })).messages.map(({ name }) => name).toSorted();
     await expect.poll(names).toEqual(['f1', 'f3']);
   });
 
-  scenario('reminder loop with a signal', () => {
+  scenario('a reminder loop ends when a signal arrives', () => {
     const Invoice = offer('invoice', async (_, ctx) => {
       for (const [reminders, ms] of [5, 5, 5, HOUR].entries()) {
         if (await Promise.race([ctx.waitForSignal('paid'), ctx.sleep(ms)])) return `paid after ${reminders} reminders`;
@@ -421,7 +421,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('fallback after a Date result', () => {
+  scenario('a step that returns a Date does not trigger its error fallback', () => {
     const paid = [];
     const Refund = offer('refund', async (_, ctx) => {
       const pay = (how) => ctx.step(how, () => (paid.push(how), { createdAt: new Date(7) }));
@@ -432,7 +432,7 @@ export function sharedFleetScenarios(open) {
     return async () => expect([await other.call(Refund, {}), paid]).toEqual([7, ['card']]);
   });
 
-  scenario('updatable timer', () => {
+  scenario("a signal can move a timer's deadline", () => {
     const Timer = offer('timer', async (_, ctx) => {
       for (let deadline = ctx.now + HOUR; ;) {
         const timeoutMs = Math.max(0, deadline - (await ctx.currentTime()));
@@ -457,7 +457,7 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('parallel steps of one name after I/O outside a step', () => {
+  scenario('parallel steps of one name keep their results when I/O reorders them in a replay', () => {
     let runs = 0;
     const fetched = [];
     const Lookup = offer('lookup', async (_, ctx) => {

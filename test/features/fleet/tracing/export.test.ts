@@ -84,7 +84,7 @@ describe('the commands', { timeout: 180_000 }, () => {
   });
 });
 
-describe('the variables', { timeout: 60_000 }, () => {
+describe('the OpenTelemetry environment variables', { timeout: 60_000 }, () => {
   async function start(variables, how) {
     const [collector, warnings] = [await startCollector(how), []];
     for (const [name, value] of Object.entries({ EXPORTER_OTLP_ENDPOINT: collector.url, ...variables }))

@@ -36,7 +36,7 @@ describe.for([
   ['paxos', ['a', 'b', 'c']],
   ['pbft', ['a', 'b', 'c', 'd']],
 ])('a %s group', ([protocol, names]) => {
-  it('agrees on one of competing facts, replaces it, and tells a member that was down', async () => {
+  it('agrees on one of competing facts and its replacement, including a member that was down', async () => {
     const { open } = await group(protocol, names);
     const running = await Promise.all(names.slice(0, -1).map((host) => open(host)));
     const [a, b] = running;
@@ -161,7 +161,7 @@ describe('a consensus group', () => {
     expect(await recalled(a)).toEqual(['refunds stop at 200']);
   });
 
-  it('learns a decision from the signatures, without a member that remembers it', async () => {
+  it('recovers a decision from its signatures when no member has stored it', async () => {
     const { open, plain } = await group('paxos', ['a', 'b', 'c']);
     const agent = 'agent:memory/owner';
     const [a, b] = [await open('a', { agent }), await open('b', { agent })];

@@ -115,7 +115,7 @@ describe('over seeded schedules with crashes, partitions and reordering', { time
     expect(Math.min(...Object.values(totals))).toBeGreaterThan(SCHEDULES.pbft / 6);
   });
 
-  it.for(BUGS)('a %s that %s is caught', async ([name, , property, correct, wrong], { annotate }) => {
+  it.for(BUGS)('the checker detects a %s that %s', async ([name, , property, correct, wrong], { annotate }) => {
     const source = readFileSync(new URL(`../../../../src/features/memory/core/consensus/${name}.ts`, import.meta.url), 'utf8');
     expect(source.split(correct)).toHaveLength(2);
     const file = join(temporary('planted'), `${name}.mts`);

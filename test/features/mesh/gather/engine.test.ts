@@ -48,7 +48,7 @@ describe('a gather', () => {
     expect(aborted()).toEqual([false, false, true, false, true]);
   });
 
-  it('returns as soon as the quorum is impossible, and calls nobody if it is from the start', async () => {
+  it('returns as soon as the quorum is unreachable, even before calling any member', async () => {
     const { gather, calls, called } = gathering(3, { quorum: { count: 3 } });
     await called(3);
     calls[1]!.reject(Object.create(null));

@@ -46,7 +46,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
       'when a ping arrived': { alter: inLaterPongs(([sent, received, answered]) => [sent, received + HUGE_MS, answered]) },
       'a remote round trip and clock': { claimsMs: HUGE_MS },
     }),
-  )('T does not follow a false report of %s', (_, lie) => {
+  )('the target time ignores a false report of %s', (_, lie) => {
     expect(Math.abs(timeToTarget(lie) - timeToTarget())).toBeLessThan(25);
   });
 
@@ -55,7 +55,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     { delayMs: 400 },
     { delayMs: 400, claimsMs: 400 },
     { claimsMs: 800, isFunction: true },
-  ])('T allows for a member that really is slow: %j', (slow) => {
+  ])('the target time allows for a member that really is slow: %j', (slow) => {
     expect(timeToTarget(slow)).toBeGreaterThan(800);
   });
 });

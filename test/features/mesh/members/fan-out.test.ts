@@ -18,7 +18,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     return { world, node, grow };
   }
 
-  it.each([false, true])('misses nobody in a first action, after growth or later (functions: %s)', (isFunction) => {
+  it.each([false, true])('reaches every member in the first action, after growth and later (functions: %s)', (isFunction) => {
     const { world, grow } = start({ sendMs: 8 }, isFunction);
     for (const size of [25, 60, 60]) {
       grow(size);
@@ -32,13 +32,13 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     expect(world.act('a', { quorum: 1, at: node.clock() + 800 }).decision).toBe('abort');
   });
 
-  it('does not take a slow prepare for the cost of sending', () => {
+  it('does not mistake a slow prepare for send latency', () => {
     const { world, node, grow } = start({});
     grow(60, 2_000);
     expect(world.act('a', { quorum: 1, at: node.clock() + 2_300 }).counts.committed).toBe(60);
   });
 
-  it('refuses an action before it prepares while another has the connections', () => {
+  it('refuses an action before its prepare while another action uses all connections', () => {
     const { world, node, grow } = start({ functionsMax: () => 5 });
     grow(3);
     const first = world.ask('a', { at: node.clock() + 5_000 });
@@ -50,7 +50,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     expect(world.act('a').counts.committed).toBe(3);
   });
 
-  it('delivers a current value to as many functions as fit', () => {
+  it('delivers the current value to as many function members as the limit allows', () => {
     const { world, grow } = start({ functionsMax: () => 2 });
     grow(3);
     const { counts } = world.act('a', { members: ['m0', 'm1', 'm2'], quorum: 0.01, isDelivery: true });

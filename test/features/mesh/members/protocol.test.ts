@@ -73,7 +73,7 @@ describe('membership', () => {
     },
   );
 
-  it('drops a host that joins an invalid member', () => {
+  it('drops a host that registers an invalid member', () => {
     const { world } = mesh();
     world.startHost('a', [{ name: 'bad', pool: -1 }]);
     expect(world.answer(({ type }) => type === 'drop-host').reason).toBe('it sent an invalid message');
@@ -98,7 +98,7 @@ describe('an operation', () => {
     expect(world.framesAtRoot).toBe(0);
   });
 
-  it('prepares at once for a distant T, whatever time was measured', () => {
+  it('prepares immediately for a distant target time, regardless of measured lead times', () => {
     const { world } = mesh([{ name: 'slow', takesMs: 10_000 }]);
     const leads = () => {
       const result = world.act('a', { at: world.root.clock() + 100_000, quorum: 1 });
@@ -119,7 +119,7 @@ describe('an operation', () => {
     expect(world.act('a').counts.committed).toBe(4);
   });
 
-  it('is aborted before anyone prepares if T is too near', () => {
+  it('is aborted before any member prepares if the target time is too soon', () => {
     const { world } = mesh();
     const result = world.act('a', { at: world.root.clock() + 200 });
     expect(result).toMatchObject({ decision: 'abort', reason: expect.stringContaining('a decision needs') });
@@ -145,7 +145,7 @@ describe('an operation', () => {
     [{ commit: 'hang' }, 'unknown', 'quarantined'],
     [{ prepare: 'refuse' }, 'aborted', 'active'],
     [{ commit: 'refuse' }, 'aborted', 'active'],
-  ])('goes on without a member that does %j, which counts as %s and ends up %s', (does, outcome, state) => {
+  ])('continues without a member with the behaviour %j, which counts as %s and ends up %s', (does, outcome, state) => {
     const { world } = mesh([{ name: 'bad', does }]);
     const act = () => world.act('a', { quorum: 0.5, timeoutMs: 5_000 });
     for (let i = 0; i < 3; i++)
@@ -174,7 +174,7 @@ describe('an operation', () => {
     expect(outcomes(act()).b1).toBe('committed');
   });
 
-  it('tells a member that waits for T itself ahead of time', () => {
+  it('sends the decision early to a member that waits for the target time itself', () => {
     const { world } = mesh();
     world.startHost('a', ['early'], { commitLeadMs: 30 });
     world.run(100);
@@ -260,7 +260,7 @@ describe('after a failure', () => {
     expect(world.resultOf(id)).toMatchObject({ reason, counts: { aborted: 2 } });
   });
 
-  it('a new root with another clock delivers a stored decision that nobody heard, for the original T', () => {
+  it('a new root with another clock delivers a stored, unsent decision for the original target time', () => {
     const { world } = mesh();
     const old = world.root;
     const id = world.ask('a', { at: old.clock() + 5_000 });

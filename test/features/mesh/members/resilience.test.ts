@@ -121,7 +121,7 @@ it.each(['host', 'node', 'node and root'])('a lost %s degrades the mesh for oper
   expect(status()).toMatchObject({ mode: 'FULL', members: 4 });
 });
 
-it('with only the exceptions listed, the counts stay exact and the traffic to the root does not grow with the members', () => {
+it('listing only exceptions keeps counts exact and root traffic independent of the member count', () => {
   const [few, many] = [30, 1500].map((size) => {
     const { world, members } = mesh({ a: size, b: size });
     set([members.b[7]], { commit: 'throw' });
@@ -178,7 +178,7 @@ it('a new member of a pool avoids a tripped cluster, and one that left it return
   ]);
 });
 
-it('the bytes of a health survey follow the clusters, and a grouped list adds little more than the names', () => {
+it("a health survey's size grows with the clusters, and a grouped list adds little beyond the names", () => {
   const bytes = (size: number, mode) => survey(mesh({ a: size }).world, mode).bytes;
   const health = { health: true, summaries: true };
   expect(bytes(30, health) - bytes(2, health)).toBeLessThan(20);

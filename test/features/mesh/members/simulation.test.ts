@@ -105,7 +105,7 @@ function storm(seed, settings = {}) {
 }
 
 describe('named members under random faults', () => {
-  it('never commit twice or without the stored decision, and every count and time is true', () => {
+  it('commit at most once, only on a stored decision, and with accurate counts and times', () => {
     const seen = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
     for (let round = 0; round < scaled(tiered(5, 20), 2_000); round++) {
       const { world, violations } = storm(`${SEED}/${round}`);

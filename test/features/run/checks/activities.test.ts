@@ -20,7 +20,10 @@ async function repositoryOf(files: Record<string, string>): Promise<Repository> 
   return repository;
 }
 
-function parts(repository: Repository, env: Record<string, string> = { PATH: process.env.PATH!, HOME: process.env.HOME! }) {
+function createActivities(
+  repository: Repository,
+  env: Record<string, string> = { PATH: process.env.PATH!, HOME: process.env.HOME! },
+) {
   const options = { places: repository.places, checkout: repository.checkout, judge, failureText: () => 'what went wrong', env };
   const checks = new Checks(options);
   return { checks, baseline: baselineActivity(checks), candidate: checkActivity(checks, options) };
@@ -36,7 +39,7 @@ test('adds', () => assert.equal(add(1, 2), 3)); test('is here', () => {});`;
 describe('the baseline', () => {
   it('runs every check in fresh clones, names tests and leaves nothing behind', async () => {
     const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
-    const { baseline } = parts(repository);
+    const { baseline } = createActivities(repository);
     const checks = [
       check('node --test'),
       check('echo "src/a.js:1:2: bad"; exit 1', { kind: 'findings' }),
@@ -60,32 +63,32 @@ describe('the baseline', () => {
   it('answers from the cache for an unchanged tree, without a clone', async () => {
     const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
     const payload = repository.baseline(repository.tree(), [check('node --test')]);
-    await parts(repository).baseline(payload, repository.io('b'));
-    const again = await parts(repository).baseline(payload, repository.io('c'));
+    await createActivities(repository).baseline(payload, repository.io('b'));
+    const again = await createActivities(repository).baseline(payload, repository.io('c'));
     expect(repository.checkouts).toBe(2);
     expect(again.verdicts).toMatchObject([{ status: 'green', cached: true, passed: 2 }]);
   });
 
-  it('takes a corrupt cache file for a miss', async () => {
+  it('treats a corrupt cache file as a miss', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const payload = repository.baseline(repository.tree(), [check('true', { kind: 'build' })]);
-    await parts(repository).baseline(payload, repository.io('b'));
+    await createActivities(repository).baseline(payload, repository.io('b'));
     for (const name of await readdir(repository.places.verdicts)) {
       const file = join(repository.places.verdicts, name);
       await writeFile(file, (await readFile(file, 'utf8')).replace('green', 'wrong'));
     }
-    const again = await parts(repository).baseline(payload, repository.io('c'));
+    const again = await createActivities(repository).baseline(payload, repository.io('c'));
     expect(again.verdicts).toMatchObject([{ status: 'green', cached: false }]);
     expect(repository.checkouts).toBe(4);
   });
 
-  it('remembers neither a check that hangs nor one that cannot run', async () => {
+  it('does not cache a check that hangs or cannot run', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const payload = repository.baseline(repository.tree(), [
       check('echo Watching for file changes; exec sleep 30', { timeout: 300 }),
       check('./nothing'),
     ]);
-    const result = await parts(repository).baseline(payload, repository.io('b'));
+    const result = await createActivities(repository).baseline(payload, repository.io('b'));
     expect(result.verdicts.map((verdict) => verdict.status)).toEqual(['timed-out', 'unavailable']);
     expect(result.verdicts[0]!.cause).toMatch(/it watches for changes: name a command that exits/);
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
@@ -94,7 +97,7 @@ describe('the baseline', () => {
   it('reuses no failure, not even one that is in the cache already', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const payload = repository.baseline(repository.tree(), [check(`test -e '${join(repository.home, 'calm')}'`)]);
-    const { checks, baseline } = parts(repository);
+    const { checks, baseline } = createActivities(repository);
     const red = await baseline(payload, repository.io('b'));
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
     await checks.cacheVerdicts(await checks.keys(payload, payload.checks, repository.io('b')), await verdictsOf(repository, red));
@@ -103,11 +106,14 @@ describe('the baseline', () => {
     expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);
   });
 
-  it('repeats alone a check that fails in both runs side by side', async () => {
+  it('reruns a check serially if it fails in both parallel runs', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const turn = `'${join(repository.home, 'turn')}'`;
     const loaded = check(`for n in 1 2; do mkdir ${turn}$n 2>/dev/null && exit 1; done; true`, { name: 'loaded' });
-    const result = await parts(repository).baseline(repository.baseline(repository.tree(), [loaded]), repository.io('b'));
+    const result = await createActivities(repository).baseline(
+      repository.baseline(repository.tree(), [loaded]),
+      repository.io('b'),
+    );
     expect(result).toMatchObject({ serial: true, unstable: [], verdicts: [{ status: 'green' }] });
     expect(result.notes.join()).toMatch(/failed side by side gave other results alone \(loaded\)/);
   });
@@ -125,32 +131,32 @@ describe('the baseline', () => {
       await waiting.promise;
       return direct(argv, options);
     };
-    const stopped = parts(repository).baseline(payload, { ...repository.io('b', stopping), signal: stop.signal });
+    const stopped = createActivities(repository).baseline(payload, { ...repository.io('b', stopping), signal: stop.signal });
     await expect(stopped).rejects.toThrow('cancelled');
     const started: string[] = [];
     const counting: Exec = (argv, options) => {
       if (argv[0] === '/bin/sh') started.push(argv[2]!.replace(/^.*hooks\.sh'; /, ''));
       return direct(argv, options);
     };
-    const result = await parts(repository).baseline(payload, repository.io('c', counting));
+    const result = await createActivities(repository).baseline(payload, repository.io('c', counting));
     expect([started, result.verdicts.map(({ status }) => status)]).toEqual([
       ['test -f a', 'test -f a'],
       ['red', 'green'],
     ]);
   });
 
-  it('that disagrees and has no time for more says so: what came and went holds nothing back, the rest still does', async () => {
+  it('marks a check with differing results as flaky if there is no time for a rerun', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const shaky = check(`mkdir '${join(repository.home, 'once')}'; code=$?; sleep 0.2; exit $code`, { name: 'shaky' });
     const payload = repository.baseline(repository.tree(), [check('true', { name: 'firm' }), shaky], null, 300);
-    const result = await parts(repository).baseline(payload, repository.io('b'));
+    const result = await createActivities(repository).baseline(payload, repository.io('b'));
     expect(result).toMatchObject({ serial: true, unstable: ['shaky'], verdicts: [{ status: 'green' }, { status: 'green' }] });
     expect(result.notes.join()).toMatch(
       /the time limit is too short to rerun the checks one at a time: one result that differed/,
     );
   });
 
-  it('tells checks that disturb each other from tests that are unstable', async ({ annotate }) => {
+  it('distinguishes checks that interfere with each other from flaky tests', async ({ annotate }) => {
     await annotate('four baselines of checks that wait for each other');
     const repository = await repositoryOf({ a: 'x' });
     const at = (name: string): string => `'${join(repository.home, name)}'`;
@@ -161,17 +167,23 @@ describe('the baseline', () => {
       name: 'shaky',
       kind: 'build',
     });
-    const alone = await parts(repository).baseline(repository.baseline(repository.tree(), [meets]), repository.io('b'));
+    const alone = await createActivities(repository).baseline(
+      repository.baseline(repository.tree(), [meets]),
+      repository.io('b'),
+    );
     expect(alone).toMatchObject({ serial: true, unstable: [], verdicts: [{ status: 'green' }] });
     expect(alone.notes.join()).toMatch(/one at a time they agree/);
-    const both = await parts(repository).baseline(repository.baseline(repository.tree(), [meets, shaky]), repository.io('c'));
+    const both = await createActivities(repository).baseline(
+      repository.baseline(repository.tree(), [meets, shaky]),
+      repository.io('c'),
+    );
     expect(both).toMatchObject({ serial: true, unstable: ['shaky'] });
   });
 
-  it('names the ignored file that a red check may miss, and copies no secret', async () => {
+  it('names an ignored file that a failing check may need, without copying secrets', async () => {
     const repository = await repositoryOf({ '.gitignore': 'dist/\n.env\n', 'dist/x.js': '', '.env': 'TOKEN=1', a: 'x' });
     const payload = repository.baseline(repository.tree(), [check('ls -a; cat dist/x.js', { kind: 'build' })]);
-    const result = await parts(repository).baseline(payload, repository.io('b'));
+    const result = await createActivities(repository).baseline(payload, repository.io('b'));
     expect(result.notes.join('\n')).toMatch(/failed in a fresh clone;.*dist\/.*`setup:` in skein\.yaml/);
     expect((await verdictsOf(repository, result))[0]!.tail).not.toContain('.env');
   });
@@ -179,16 +191,19 @@ describe('the baseline', () => {
   it('prepares each clone with setup, and says when that fails', async () => {
     const repository = await repositoryOf({ '.gitignore': 'dist\n', a: 'x' });
     const checks = [check('cat dist', { kind: 'build' })];
-    const good = await parts(repository).baseline(
+    const good = await createActivities(repository).baseline(
       repository.baseline(repository.tree(), checks, 'echo made > dist'),
       repository.io('b'),
     );
     expect(good.verdicts).toMatchObject([{ status: 'green' }]);
-    const bad = await parts(repository).baseline(repository.baseline(repository.tree(), checks, 'exit 3'), repository.io('c'));
+    const bad = await createActivities(repository).baseline(
+      repository.baseline(repository.tree(), checks, 'exit 3'),
+      repository.io('c'),
+    );
     expect(bad.verdicts).toMatchObject([{ status: 'unavailable', cause: 'setup failed (exit code 3): exit 3' }]);
   });
 
-  it('gives a check no secret, no Node options, a port and a temp directory of its own, and takes the directory away', async () => {
+  it('gives a check its own port and temporary directory, but no secrets or Node options', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const env = {
       PATH: process.env.PATH!,
@@ -197,7 +212,7 @@ describe('the baseline', () => {
       NODE_OPTIONS: '--hidden-2',
       npm_config_x: 'hidden-3',
     };
-    const result = await parts(repository, env).baseline(
+    const result = await createActivities(repository, env).baseline(
       repository.baseline(repository.tree(), [check('env; touch "$TMPDIR/x"; test -t 0 || exit 1', { kind: 'build' })]),
       repository.io('b'),
     );
@@ -212,9 +227,9 @@ describe('the baseline', () => {
 });
 
 describe('a candidate tree', () => {
-  it('is refused where a green check turns red, with the text for the agent', async () => {
+  it('is rejected with feedback for the agent if it breaks a passing check', async () => {
     const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
-    const { baseline, candidate } = parts(repository);
+    const { baseline, candidate } = createActivities(repository);
     const checks = [check('node --test')];
     const base = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
     await repository.write({ 'add.mjs': 'export const add = (a, b) => a - b;' });
@@ -244,9 +259,9 @@ describe('a candidate tree', () => {
     expect(landed).toMatchObject({ violations: [], failure: '' });
   });
 
-  it('that is to mend a red check is refused until a failing test passes; what fails is named at the baseline', async () => {
+  it('that should fix a failing check is rejected until a failing test passes', async () => {
     const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a - b;', 'a.test.mjs': TESTS });
-    const { baseline, candidate } = parts(repository);
+    const { baseline, candidate } = createActivities(repository);
     const checks = [check('node --test')];
     const base = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
     expect(base.red).toEqual([{ check: checks[0]!.name, lines: ['adds'] }]);
@@ -265,11 +280,11 @@ describe('a candidate tree', () => {
     expect(await mending('export const add = (a, b) => a + b;')).toEqual([]);
   });
 
-  it('is checked one at a time when the baseline said so', async () => {
+  it('runs its checks serially if the baseline required that', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const lock = join(repository.home, 'lock');
     const checks = [check(`mkdir '${lock}' && sleep 0.1 && rmdir '${lock}'`, { name: 'port', kind: 'build' })];
-    const { candidate } = parts(repository);
+    const { candidate } = createActivities(repository);
     const blob = await repository
       .io('')
       .blobs.put('[{"check":"port","status":"green","tests":null,"counts":null,"findings":[]}]');
@@ -316,7 +331,7 @@ describe('a candidate tree', () => {
       return direct(argv, options);
     };
     const payload = { ...repository.baseline(repository.tree(), [check('true')], 'true'), sandbox: 'full' as const };
-    await parts(repository).baseline(payload, repository.io('b', exec));
+    await createActivities(repository).baseline(payload, repository.io('b', exec));
     expect(asked).toContainEqual({ network: false, inside: true });
     expect(asked.filter((each) => (each as { network: boolean }).network)).toHaveLength(2); // the user's own setup line, per clone
   });

@@ -33,7 +33,7 @@ describe('dependencies that need no package manager', () => {
     expect(started).toEqual([]);
   });
 
-  it('takes a removed dependency away, and calls an added one untested, where it cannot install', async () => {
+  it('unlinks a removed dependency and reports an added one as untested if it cannot install', async () => {
     const bun = { packageManager: 'bun@1.2.0' };
     const { checkout } = await user({ 'package.json': manifest({ a: '1', b: '1' }, bun) });
     const fewer = await checkout({ 'package.json': manifest({ a: '1' }, bun) });

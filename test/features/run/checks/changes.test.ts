@@ -30,7 +30,7 @@ describe('a change to code alone', () => {
     expect(started).toEqual([]);
   });
 
-  it('is verified by a test that it turns green, which then guards against later changes', async () => {
+  it('is verified by a test that it fixes, which later changes must then pass', async () => {
     const { baseline, change, land } = await project({ ...FILES, 'src/add.sh': BAD });
     expect(baseline.unusable).toBeUndefined();
     expect(outcome(await change({ 'src/add.sh': GOOD }))).toEqual(['verified npm test: adds']);
@@ -38,7 +38,7 @@ describe('a change to code alone', () => {
     expect(outcome(await change({ 'src/add.sh': BAD }))[0]).toBe('test-failed npm test: adds');
   });
 
-  it('is not verified by a test that failed at the baseline for a passing cause', async () => {
+  it('is not verified by a test whose baseline failure was transient', async () => {
     const busy = await mkdtemp(join(tmpdir(), 'busy-'));
     onTestFinished(() => rm(busy, { recursive: true, force: true }));
     const { baseline, change } = await project({ ...FILES, 'test/all.sh': tests({ ...ADDS, quick: `[ ! -d ${busy} ]` }) });
@@ -155,7 +155,7 @@ describe('a change to scripts', () => {
     expect(await script({ test: 'sh test/all.sh && false' })).toEqual(['green-turned-red test: false: exit code 1']);
   });
 
-  it('adds a check that later changes must keep green', async () => {
+  it('adds a check that later changes must pass', async () => {
     const { change, land } = await project(FILES);
     expect(outcome(await change({ 'package.json': scripts({ test: 'sh test/all.sh', lint: 'test ! -e junk' }) }))).toEqual([]);
     land();
@@ -171,7 +171,7 @@ describe('a change to scripts', () => {
 });
 
 describe('a failure', () => {
-  it('that does not repeat is named as flaky, and its red is not cached', async () => {
+  it('that does not repeat is reported as flaky and is not cached', async () => {
     const { repository, change, started } = await project(FILES);
     const once = `add() { mkdir '${repository.home}/failed' 2>/dev/null || echo 5; }\n`;
     for (const runs of [2, 0]) {
@@ -259,7 +259,7 @@ describe('an unusable check', () => {
     expect(await remedyFor(failing(`connect ECONNREFUSED 127.0.0.1:${port}`))).toBeUndefined();
   });
 
-  it('is not a test that fails honestly, or a linter with findings', async () => {
+  it('is not confused with an ordinary test failure or lint findings', async () => {
     expect(
       await remedyFor(failing('expected process.env.X, found undefined'), { '.gitignore': '.env', '.env': '' }),
     ).toBeUndefined();

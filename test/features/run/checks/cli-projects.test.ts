@@ -92,7 +92,7 @@ test('size', () => {
   };
   const REASON = 'gave no result: it exceeded the limit each.memory (350 MB of memory)';
 
-  it('is stopped by the limit for one program in a check', async () => {
+  it('is stopped by the per-program limit in skein check', async () => {
     const at = project(files);
     at.write({ 'size.mjs': size('n * 2 - 1') });
     const document = await skein(at, 'check --evidence full');
@@ -100,7 +100,7 @@ test('size', () => {
     expect(JSON.stringify(document)).toContain(REASON);
   });
 
-  it('is stopped by it in a run', async () => {
+  it('is stopped by the per-program limit in a run', async () => {
     const at = project({ ...files, 'next.txt': size('n * 2 - 1') });
     const document = await skein(at, "run -m 'Rewrite size' --agent 'cp next.txt size.mjs' --evidence full");
     expect(document.exit.code).toBe(0);

@@ -128,7 +128,7 @@ describe.each([...new Set(['none', (await detectSandbox()).mode])])('dependencie
   it.each([
     ['npm', npmLayout],
     ['pnpm', pnpmLayout],
-  ])('lie inside it, and load its own workspace members (%s)', async (_name, layout) => {
+  ])('are inside the clone and load its workspace members (%s)', async (_name, layout) => {
     const { clone, run } = await provided(await layout());
     expect(await run(`node -p "require.resolve('plain')"`)).toContain(`${clone}/node_modules/`);
     await writeFile(join(clone, 'packages/lib/index.js'), "module.exports = () => 'clone';");
@@ -136,7 +136,7 @@ describe.each([...new Set(['none', (await detectSandbox()).mode])])('dependencie
     expect(existsSync(join(clone, 'node_modules/plain/index.js'))).toBe(true);
   });
 
-  it('have absolute links and launchers that lead into it', async () => {
+  it('have absolute links and launchers that point into the clone', async () => {
     const repository = await pnpmLayout();
     await link(repository.top, { 'node_modules/absolute': join(repository.top, 'packages/lib') });
     const { clone, run } = await provided(repository);
@@ -154,11 +154,11 @@ it('names a link that leaves the repository', async () => {
   ]);
 });
 
-describe('a saboteur in a workspace sibling', () => {
+describe('a breaking edit to a sibling workspace package', () => {
   it.each([
     ['npm', npmLayout],
     ['pnpm', pnpmLayout],
-  ])('that writes through node_modules reaches the clone alone and is caught (%s)', async (_name, layout) => {
+  ])('made through node_modules affects only the clone and is detected (%s)', async (_name, layout) => {
     const repository = await layout();
     const options = {
       places: repository.places,
@@ -205,7 +205,7 @@ describe('a saboteur in a workspace sibling', () => {
 });
 
 describe('Python', () => {
-  it('uses the virtual environment of the tree and turns an editable install to the clone', async () => {
+  it("uses the repository's virtual environment, with an editable install redirected to the clone", async () => {
     const repository = await Repository.make({ 'src/pkg/__init__.py': '', '.venv/pyvenv.cfg': 'home = /usr\n' });
     open.push(repository);
     const packages = '.venv/lib/python3.11/site-packages';
@@ -218,7 +218,7 @@ describe('Python', () => {
     expect(env.bins).toEqual(['/clone/node_modules/.bin', join(repository.top, '.venv/bin')]);
   });
 
-  it('tests the code of the clone where the user has a release of the same package installed, or nothing', async () => {
+  it("tests the clone's code whether or not a release of the package is installed", async () => {
     const repository = await Repository.make({
       'pyproject.toml': '[project]\nname = "pkg"\n',
       'src/pkg/__init__.py': 'here = "clone"\n',
@@ -245,7 +245,7 @@ describe('Python', () => {
 });
 
 describe('ignored files', () => {
-  it('are named without what is provided anyway, secrets marked', async () => {
+  it('are listed if a clone lacks them, with secrets marked', async () => {
     const repository = await Repository.make({
       '.gitignore': 'node_modules\ndist\n.env*\n*.log\nlocal.json\n',
       'node_modules/x/y': '',
@@ -264,7 +264,7 @@ describe('ignored files', () => {
 });
 
 describe('packages that are linked from outside the repository', () => {
-  it('are where a sandbox has to let a program look: each place once, the repository itself not', async () => {
+  it('are listed once per location for the sandbox to expose', async () => {
     const store = await Repository.make({
       'node_modules/a/index.js': '',
       'node_modules/@s/b/index.js': '',

@@ -19,7 +19,7 @@ async function runExample(reference: string, containing: string) {
   return { project, code, output: stdout + stderr };
 }
 
-describe('the reference', { timeout: 120_000 }, () => {
+describe('the examples in the reference', { timeout: 120_000 }, () => {
   it('review: an approved change ends the quarantine', async () => {
     const { project, code, output } = await runExample('review.md', '--quarantine');
     expect(code, output).toBe(0);

@@ -14,7 +14,7 @@ const SOURCE_ONLY = { altersChecks: false };
 
 describe('a known failure', { timeout: 120_000 }, () => {
   it.each(['node --test', 'npm test', "test -e package.json && TZ='UTC' node --test"])(
-    'is no regression in `%s`',
+    'is not a regression in `%s`',
     async (command) => {
       const { change } = await project(SUITE, [command]);
       const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
@@ -33,14 +33,14 @@ describe('a known failure', { timeout: 120_000 }, () => {
     },
   );
 
-  it('passes with a remark if only text is available', async () => {
+  it('passes with a note if only text output is available', async () => {
     const { change } = await project(tap('ok - a', 'not ok - b'), TEXT_CHECK);
     const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
     expect(outcome(result)).toEqual([]);
     expect(result.verdicts[0].notCompared).toBe('failures that its console text does not name');
   });
 
-  it('has its gap named by check, run, pr and land', async () => {
+  it('has its uncompared steps reported by check, run, pr and land', async () => {
     const at = scratchProject({ git: true, files: { ...SUITE, 'skein.yaml': 'checks: ["node --test && false"]\n' } });
     const gap = 'not compared in node --test && false: any other step';
     const stdout = async (command: string) => (await at.run(command)).stdout;

@@ -13,7 +13,7 @@ async function checked(edits, guards) {
 }
 
 describe('the checks of many landed tasks', () => {
-  it('share one program while they only look at files, and pass as one verdict', async () => {
+  it('run as one process with one verdict if they only read files', async () => {
     const { result, verdicts, started } = await checked({ other: 'x' }, looks);
     expect(outcome(result)).toEqual([]);
     expect(started.filter((line) => line.includes('grep'))).toHaveLength(1);

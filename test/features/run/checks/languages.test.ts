@@ -61,7 +61,7 @@ async function repositoryOf(files: Record<string, string>): Promise<Repository> 
 }
 
 describe('checks that are found and run', () => {
-  it('JavaScript: compiler, linter and tests out of one script', async ({ annotate }) => {
+  it('JavaScript: the compiler, linter and tests are detected in one script', async ({ annotate }) => {
     await annotate('a compiler, a linter and two test runners');
     const repository = await repositoryOf({
       '.gitignore': 'node_modules\n',
@@ -119,7 +119,7 @@ describe('checks that are found and run', () => {
     },
   );
 
-  it.skipIf(!has('make'))('make: an exit code and no names', async () => {
+  it.skipIf(!has('make'))('make: the result is an exit code without test names', async () => {
     const repository = await repositoryOf({ Makefile: 'test:\n\t@echo ok\n\t@test -f there\n', there: '' });
     expect((await found(repository))['make test']).toMatchObject({ status: 'green', tests: null, counts: null });
   });

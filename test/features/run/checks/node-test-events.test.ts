@@ -54,7 +54,7 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
     expect(verdict.report.gaps).toEqual(['the rest of c.test.js']);
   });
 
-  it('tell namesakes apart when one is added or moved', async () => {
+  it('distinguish tests of the same name when one is added or moved', async () => {
     const at = hookedProject({ 'b.test.js': FAILS });
     const base = await at.check('node --test');
     at.write({ 'a.test.js': PASSES, 'moved.js': FAILS });
@@ -78,7 +78,7 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
     expect(regressions({ check: 'test', status: 'red', ...at.fromText() }, verdict)).toEqual([]);
   });
 
-  it('are joined by the results of a runner that only prints', async () => {
+  it('are combined with the results of a runner that only prints text', async () => {
     const at = hookedProject({ 'a.test.js': PASSES, tap: 'TAP version 13\nnot ok 1 other\n' });
     const verdict = await at.check('node --test --test-reporter=tap; cat tap');
     expect(verdict.tests).toEqual({ x: 'pass', other: 'fail' });
@@ -86,7 +86,7 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
   });
 
   it.each(['echo null >>', `echo '{"type":"test"}' >>`, 'head -c 70000000 /dev/zero >>'])(
-    'give way to text after %s',
+    'fall back to text parsing after %s',
     async (damage) => {
       const command = `node a.js; for log in ../*/hooks-*/events/*; do ${damage} "$log"; done`;
       const verdict = await hookedProject({ 'a.js': PASSES }).check(command);

@@ -19,7 +19,7 @@ function project(config: object, files: Record<string, string> = {}): Project {
 const skein = async (at: Project, args: string) => JSON.parse((await at.run(`skein ${args} --evidence off`)).stdout);
 
 function behavesInEveryMode(flags: string) {
-  it('keeps what setup writes for its own tree alone, inside the checkout', async () => {
+  it("keeps the files that setup writes inside that tree's checkout", async () => {
     const inside = 'test "$(cd node_modules/orm && pwd -P)" = "$(pwd -P)/node_modules/orm" && test ! -e node_modules/.cache/x';
     const once = `${inside} && test "$(cat ${CLIENT} "$VIRTUAL_ENV/data" | xargs)" = "old setup old setup"`;
     const at = project(

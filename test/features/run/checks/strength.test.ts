@@ -16,7 +16,7 @@ const nodeProject = (code, body, more = {}) =>
   project({ 'package.json': PACKAGE, 'm.js': code, 'm.test.js': nodeTest(body), ...more });
 
 describe('the strength of the tests', { timeout: 600_000 }, () => {
-  it('Node: names the lines, hunks and mutants that no test pins down', async ({ annotate }) => {
+  it('Node: reports untested lines, hunks and mutants', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const { change } = await nodeProject(fn('big', 'return n;') + fn('unused', 'return n;'), 'assert.ok(m.big(9));');
     const { measured } = await change(
@@ -98,7 +98,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.notMeasured).toEqual([{ what: 'hunks', why: 'the tests do not pass when they are run again' }]);
   });
 
-  it('tries the faults of a script that a test evaluates as text', async ({ annotate }) => {
+  it('mutates a script that a test evaluates as text', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const body =
       "const text = process.getBuiltinModule('fs').readFileSync('page.js', 'utf8');\nassert.equal(new Function(`${text}; return sum`)()(2, 3), 5);";
@@ -139,7 +139,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     });
   });
 
-  it.skipIf(!has('pytest'))('Python: a removed import does not pass for a caught hunk', async ({ annotate }) => {
+  it.skipIf(!has('pytest'))('Python: a removed import does not count as a tested hunk', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const { change } = await project({
       'pytest.ini': '[pytest]\n',

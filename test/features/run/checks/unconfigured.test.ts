@@ -13,7 +13,7 @@ describe('an optional check', () => {
     expect(outcome(await change({ b: '' }))).toEqual([expect.stringMatching(/^green-turned-red npm run test:types/)]);
   });
 
-  it.each(['posttest', 'lint'])('is set aside when it cannot run: %s', async (script) => {
+  it.each(['posttest', 'lint'])('is skipped when it cannot run: %s', async (script) => {
     const { baseline, change } = await project({ ...manifest({ test: 'test -f a', [script]: 'no-such-tool' }), a: '' });
     expect(baseline.unusable).toBeUndefined();
     expect(baseline.notes.join()).toMatch(/does not judge changes until it passes.*no-such-tool/);
@@ -25,7 +25,7 @@ describe('an optional check', () => {
     expect(baseline.unusable).toMatchObject([{ check: 'npm run test:unit' }]);
   });
 
-  it('from CI does not judge while it fails on this machine, and does once it passes', async () => {
+  it('from CI is ignored until it passes on this machine', async () => {
     const { change, land } = await project({
       ...manifest({ test: 'test -f a' }),
       '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh lint.sh }] } }',
@@ -63,12 +63,12 @@ describe("CI's build", () => {
     expect(outcome(await change({ b: '' }, unaltered))).toEqual([]);
   });
 
-  it('does not join explicit checks', async () => {
+  it('is not added to explicitly configured checks', async () => {
     const { change } = await project(site, ['test -f a']);
     expect((await change({ page: null })).verdicts.map(({ check }) => check)).toEqual(['test -f a']);
   });
 
-  it('does not join an open run, whose list only a change alters', async () => {
+  it('is not added to a run in progress, whose checks only a change can alter', async () => {
     const check = { directory: '', kind: 'tests', timeout: 60_000, source: 'package.json scripts.test' } as const;
     const stored = [
       { ...check, name: 'earlier name', command: 'test -f a' },

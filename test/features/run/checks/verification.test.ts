@@ -41,7 +41,7 @@ describe('a new JavaScript function', SLOW, () => {
     ]);
   });
 
-  it('is held to the same rule by a test that could not load at the baseline, and by the check of its task', async () => {
+  it("needs the same evidence from its task's check, or from a test that could not load at the baseline", async () => {
     const imports = "import assert from 'node:assert';\nimport { slugify } from './slug.mjs';\n";
     const { change } = await project({ ...FILES, 'slug.test.mjs': `${imports}assert.ok(slugify('A') !== undefined);` });
     const [stub, real] = ['() => ""', '(text) => text.toLowerCase()'].map((code) => ({

@@ -54,7 +54,7 @@ it('gives a replacement agent the rejected decisions, and a dependent task only 
   );
 });
 
-it('passes on a held change after its approval and a resume, but not a task that was reverted', async () => {
+it('passes on the decisions of an approved change after a resume, but not of a reverted task', async () => {
   const top = tasks('id: tax, title: Add tax', 'id: ci, title: Edit CI', 'id: total, title: Add total, needs: [tax, ci]');
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');
@@ -96,7 +96,7 @@ it('keeps the decisions of candidates apart, and records none of a reproduction'
   expect(results[0].decisionRecord.status).toBe('stated');
 });
 
-it('passes a record to a later run while its change is in the base, also after a squash and a drop', async () => {
+it('passes decisions to a later run while their change is in the base, even after a squash and a drop', async () => {
   const top = tasks('id: tax, title: Add tax');
   const agent = scripted(
     top,

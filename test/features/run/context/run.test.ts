@@ -68,7 +68,7 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
   expect((await typedHere(top, ['verify', '1'])).code).toBe(0);
 });
 
-it('gives a command the results in its prompt and its task file', async ({ annotate }) => {
+it("gives a command agent its dependencies' results in the prompt and the task file", async ({ annotate }) => {
   await annotate('starts skein and two agents');
   const top = repository('context-shell', FILES);
   const agent = `case "$SKEIN_TASK" in

@@ -340,7 +340,7 @@ describe('a run with evidence settings', () => {
     expectInvariants(new World('rough 1356', false).run());
   });
 
-  it('keeps its rules through interruptions, restarts, replies and reviews', () => {
+  it('keeps its invariants through interruptions, restarts, replies and reviews', () => {
     let revisions = 0;
     for (let seed = 0; seed < SEEDS; seed += 1) {
       const world = new World(`rough ${seed}`, false).run();

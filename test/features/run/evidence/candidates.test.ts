@@ -87,7 +87,7 @@ describe('--require', () => {
     expect(agent.prompts()[1]).toContain('no test fails without the change');
   });
 
-  it('holds it after one try', async () => {
+  it('holds a change that is still unverified after one retry', async () => {
     const top = project();
     const agent = scripted(top, 'agent', INCOMPLETE_FIX, FIX, OWN_TEST);
     const { code, task, outcomes } = await run(top, '--agent', agent.command, '--require', 'verified', '--evidence', 'off');

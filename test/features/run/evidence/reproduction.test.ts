@@ -64,7 +64,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(git(top, 'show', 'skein/1:parse.js')).toContain("text === ''");
   });
 
-  it('stops paying when the agent stands by its change', async () => {
+  it('stops retrying when the agent keeps its change as it is', async () => {
     const top = project();
     const agent = scripted(
       top,
@@ -82,9 +82,9 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     ['passes already', testOf('blank.test.js', ['digits', '7', 7]), 'none of its tests fails'],
     ['is not in a test file', write('try.js', 'throw new Error();\n'), 'try.js is not a test file'],
     ['lists a requirement without a test', REPRODUCTION + manifest({ requirements: [{ text: 'x' }] }), 'needs "tests"'],
-    ['fails otherwise than it says', REPRODUCTION + manifest({ expect: 'RangeError' }), 'expected text "RangeError"'],
+    ['fails differently than it declares', REPRODUCTION + manifest({ expect: 'RangeError' }), 'expected text "RangeError"'],
     ['has a broken manifest', REPRODUCTION + write('skein-reproduction.json', '{\n'), 'not valid JSON'],
-  ])('refuses a reproduction that %s, and goes on without one', async (_, script, why) => {
+  ])('refuses a reproduction that %s, and continues without one', async (_, script, why) => {
     const top = project();
     const agent = scripted(top, 'agent', script, FIX + OWN_TEST);
     const { task, outcomes } = await run(

@@ -33,7 +33,7 @@ describe('the requirements of a task', () => {
     expect(git(top, 'log', '-1', 'skein/1')).toContain('Skein-Requirements: 3 of 5 requirements left to the reviewer');
   });
 
-  it('hold a change that leaves one out, by its name', async () => {
+  it('hold a change that misses one, and name the missed requirement', async () => {
     const top = project();
     const fixer = scripted(top, 'fixer', INCOMPLETE_FIX);
     const { task } = await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), fixer);

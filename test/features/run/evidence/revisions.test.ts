@@ -82,7 +82,7 @@ describe('a reproduction that is older than a reply', SLOW, () => {
     expect(author.prompts()).toHaveLength(2);
   });
 
-  it('is not missed as a lost test when the follow-up meets another change', async () => {
+  it('is not reported as a removed test when the follow-up is merged with another change', async () => {
     // While the author works, someone else commits to the same file on the run's branch.
     const meanwhile = `(cd "$(cat "$0.top")" && git clone -q -b skein/1 . ../other && cd ../other && echo Theirs > NOTES.md &&
 git add -A && git -c user.name=T -c user.email=t@example.com commit -qm Notes && git push -q origin skein/1)\n`;
@@ -93,7 +93,7 @@ git add -A && git -c user.name=T -c user.email=t@example.com commit -qm Notes &&
     expect(committed('NOTES.md')).toBe('Theirs\nOurs');
   });
 
-  it('excuses no edit of another test', async () => {
+  it('does not permit edits to other tests', async () => {
     const hexadecimal = minusOne(FIX).replace('10', '16') + testOf('parse.test.js', ['a number', '12', 18]);
     const { reply } = await started([FIX, hexadecimal], [REPRODUCTION, REVISED]);
     expect((await reply()).needsReview).toEqual([{ kind: 'edited-test', detail: expect.stringContaining('a number') }]);

@@ -7,7 +7,7 @@ import { blocksOf, scratchProject } from '../../../manual/examples.ts';
 import { git, repository, request, runToEnd } from '../repositories.ts';
 import { pack } from './tidy-lines/pack.ts';
 
-describe('a goal of somebody else, through the public types alone', () => {
+describe('a third-party goal that uses only the public types', () => {
   let top: string;
   let view: RunView;
   const news: RunNews[] = [];
@@ -28,14 +28,14 @@ describe('a goal of somebody else, through the public types alone', () => {
     view = await live.value.ended;
   }, 60_000);
 
-  it('looks at files that people write, and says what it found while it looks', () => {
+  it('probes source files and reports findings as they appear', () => {
     expect(news).toMatchObject([{ kind: 'finding', probe: 'tidy-lines', finding: { title: 'a.txt: 2 lines end in blanks' } }]);
     expect(view.probes).toMatchObject([
       { state: 'done', tasks: ['tidy-a-txt'], result: { measures: [{ name: 'blank-lines', value: 2 }] } },
     ]);
   });
 
-  it('lands the change that closes most, and refuses the one that its judge calls untrue', () => {
+  it('lands the change that fixes the most findings, and rejects the one that its judge refuses', () => {
     const [task] = view.tasks;
     expect(task).toMatchObject({ state: 'landed', spec: { given: false, goal: 'tidy-lines' } });
     expect(Object.fromEntries(task!.attempts.map(({ agent, outcome }) => [agent, outcome]))).toEqual({
@@ -48,7 +48,7 @@ describe('a goal of somebody else, through the public types alone', () => {
     expect(git(top, 'show', 'skein/1:a.txt')).toBe('one\ntwo\nthree');
   });
 
-  it('leaves what a program wrote as it is', () => {
+  it('leaves generated files unchanged', () => {
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
   });
 });
@@ -56,7 +56,7 @@ describe('a goal of somebody else, through the public types alone', () => {
 describe('docs/guides/goals.md', () => {
   const page = blocksOf('docs/guides/goals.md');
 
-  it("loads the reader's goal, with and without an argument", async () => {
+  it("loads the guide's example goal, with and without an argument", async () => {
     const project = scratchProject({ git: true, files: { 'a.txt': 'a  \n', 'b.md': 'b \n' } });
     project.write(page);
     const { code, stdout, stderr } = await project.run(

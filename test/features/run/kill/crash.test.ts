@@ -55,7 +55,7 @@ const landed = (top: string): string[] => {
   return tasks.filter((line) => line !== '').map((line) => line.split(' ')[0]!);
 };
 
-it('a crash on either side of a landing: what is on the branch is closed, what is not lands, each once', async ({ annotate }) => {
+it('each task lands exactly once after a crash just before or after the branch update', async ({ annotate }) => {
   await annotate('three sittings of a real process');
   const top = repository('crash', FILES);
   const shim = gitThatKills(top);

@@ -9,7 +9,7 @@ import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 
 /** Sleeps so long; no other program does exactly that. */
-const unlikely = (): string => `900.${String(Math.random()).slice(2, 12)}`;
+const uniqueSleepSeconds = (): string => `900.${String(Math.random()).slice(2, 12)}`;
 
 function working(sleep: string): number {
   const lines = execFileSync('ps', ['-eo', 'args'], { encoding: 'utf8' }).split('\n');
@@ -20,7 +20,7 @@ async function until(is: () => boolean): Promise<void> {
   while (!is()) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
-interface Begun {
+interface RemoteRun {
   readonly fleet: Fleet;
   readonly top: string;
   readonly far: string;
@@ -31,10 +31,10 @@ interface Begun {
 }
 
 /** One task whose first attempt sleeps on the other machine. */
-async function begun(): Promise<Begun> {
+async function startRemoteRun(): Promise<RemoteRun> {
   const top = repository('near', { 'a.txt': '\n' });
   const { far, machine } = clone(top, `echo $$ > ../pid &&`);
-  const mark = unlikely();
+  const mark = uniqueSleepSeconds();
   const agent = shell('sh', `[ -z "$WHERE" ] || sleep ${mark}; echo done > a.txt`);
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(
@@ -49,9 +49,9 @@ async function begun(): Promise<Begun> {
 
 describe('an agent on another machine', () => {
   it.each(['SIGKILL', 'SIGSTOP'] as const)(
-    'is replaced by one here when %s reaches that machine, and ends there',
+    'is stopped and replaced by a local one when %s reaches that machine',
     async (signal) => {
-      const { top, far, machine, live, mark, worker } = await begun();
+      const { top, far, machine, live, mark, worker } = await startRemoteRun();
       process.kill(worker, signal);
       const { tasks } = await live.ended;
       expect(tasks[0]).toMatchObject({ state: 'landed', attempts: [{ outcome: 'interrupted' }, { outcome: 'landed' }] });
@@ -67,16 +67,16 @@ describe('an agent on another machine', () => {
     },
   );
 
-  it('ends after a halt here', async () => {
-    const { fleet, live, mark } = await begun();
+  it('is stopped by a local halt', async () => {
+    const { fleet, live, mark } = await startRemoteRun();
     const halted = await fleet.halt({ scope: 'global', level: 'HALTED', reason: 'enough', key: null });
     expect(halted.ok).toBe(true);
     await until(() => working(mark) === 0);
     expect((await live.ended).run.phase).toBe('stopped');
   });
 
-  it('leaves nothing there when the run ends', async () => {
-    const { far, live, mark } = await begun();
+  it('leaves nothing on that machine when the run ends', async () => {
+    const { far, live, mark } = await startRemoteRun();
     live.kill();
     await live.ended;
     await until(() => working(mark) === 0);

@@ -70,7 +70,7 @@ const resultsOf = ({ sent }: Outcome): string[] =>
   (sent.at(-1)?.body.messages ?? []).flatMap(({ role, content }) => (role === 'tool' ? [String(content)] : []));
 const usage = ({ said }: Outcome): ModelAgentEvent | undefined => said.findLast(({ type }) => type === 'usage');
 
-describe('a model at work', () => {
+describe('a model agent', () => {
   it('streams, calls tools, changes the files and stops by itself', async () => {
     const done = await attempt([calls(['read', { path: 'sum.js' }]), EDIT, says('Corrected the typo in the comment.')]);
     expect(done).toMatchObject({ ok: true, why: 'the model finished without another tool call' });
@@ -105,14 +105,14 @@ describe('a model at work', () => {
     expect([empty.sent.length, classifyProviderError({ message: empty.why, status: 429 })?.kind]).toEqual([1, 'quota']);
   });
 
-  it('costs what its tokens cost at the declared price, and unknown where no price or no usage is known', async () => {
+  it('computes its cost from tokens and the declared price, or reports it as unknown', async () => {
     const price = { input: 250_000, output: 2_000_000 };
     expect(usage(await attempt([EDIT, says('done')], { price }))).toMatchObject({ tokens: 2200, costMicros: 900 });
     expect(usage(await attempt([says('done')]))).toMatchObject({ tokens: 1100, costMicros: null });
     expect(usage(await attempt([says('done', null)], { price }))).toMatchObject({ tokens: null, costMicros: null });
   });
 
-  it('reaches nothing outside the clone and nothing of git', async () => {
+  it('cannot access git metadata or files outside the clone', async () => {
     symlinkSync(tmpdir(), join(root, 'out'));
     symlinkSync(join(root, '..', 'skein-model-nothing'), join(root, 'nowhere'));
     mkdirSync(join(root, '.git'));
@@ -135,7 +135,7 @@ describe('a model at work', () => {
     ]);
   });
 
-  it('may be of any provider whose package lies in the project', async () => {
+  it('works with any provider whose package is installed in the project', async () => {
     const directory = join(root, 'node_modules', '@ai-sdk', 'other');
     mkdirSync(directory, { recursive: true });
     writeFileSync(
@@ -156,7 +156,7 @@ describe('a model at work', () => {
     });
   });
 
-  it('lists, searches, writes, removes, refuses an edit that is not exact, and runs the checks of its task', async () => {
+  it('has tools to list, search, write, remove and exactly edit files, and to run checks', async () => {
     const done = await attempt(
       [
         calls(['list', {}], ['search', { text: 'teh' }], ['edit', { path: 'sum.js', old: 'a', new: 'b' }], ['check', {}]),
@@ -233,7 +233,7 @@ describe('the context window', () => {
     ['Groq', refuses(400, 'Please reduce the length of the messages or completion')],
     ['Kimi', refuses(400, 'Your request exceeded model token limit: 8192')],
     ['Anthropic', streams({ content: 'Let me' }, 'model_context_window_exceeded')],
-  ])('gets room after an overflow of %s', async ([, overflow]) => {
+  ])('is trimmed after an overflow of %s', async ([, overflow]) => {
     writeFileSync(join(root, 'old'), 'text\n'.repeat(260));
     const done = await attempt([calls(['read', { path: 'old' }]), EDIT, overflow, says('done')]);
     expect(done).toMatchObject({ ok: true, waits: [] });
@@ -262,13 +262,13 @@ it('waits for a slow first token', async () => {
 });
 
 describe('an endpoint that fails', () => {
-  it('is asked again after the time it names, else after a growing one with jitter', async () => {
+  it('is retried after the delay that it requests, or else with jittered backoff', async () => {
     const done = await attempt([fails(429, { 'retry-after': '7' }), fails(500), fails(503), EDIT, says('done')]);
     expect(done.ok).toBe(true);
     expect(done.waits).toEqual([7000, 1000, 2000]); // half of 2000 and 4000, the caps after one and two failures
   });
 
-  it('is given up after five tries, and at once where another try cannot help', async () => {
+  it('is abandoned after five attempts, or immediately on a permanent error', async () => {
     const down = await attempt([fails(500)]);
     expect(down).toMatchObject({ ok: false, why: expect.stringMatching(/^the endpoint answered 500: .*\(5 tries\)$/) });
     expect(down.sent.length).toBe(5);
@@ -276,7 +276,7 @@ describe('an endpoint that fails', () => {
     expect(denied).toMatchObject({ ok: false, why: expect.stringMatching(/^the endpoint answered 401/), waits: [] });
   });
 
-  it('is not asked again when the account is empty', async () => {
+  it('is not retried when the account has no credit', async () => {
     const body = JSON.stringify({ error: { message: 'You exceeded your current quota.', type: 'insufficient_quota' } });
     const empty = await attempt([(response) => void response.writeHead(429, { 'content-type': 'application/json' }).end(body)]);
     expect(empty).toMatchObject({ ok: false, why: expect.stringContaining('exceeded your current quota'), waits: [] });
@@ -287,7 +287,7 @@ describe('an endpoint that fails', () => {
     expect([limited.waits, limited.said.at(-1)]).toMatchObject([[], { type: 'end', status: 429, retryAfterMs: 3_600_000 }]);
   });
 
-  it('is not waited for beyond the time of the attempt', async () => {
+  it("is not awaited beyond the attempt's time limit", async () => {
     const late = await attempt([fails(429, { 'retry-after': '240' })], { deadline: 200_000 });
     expect(late).toMatchObject({
       ok: false,
@@ -298,11 +298,11 @@ describe('an endpoint that fails', () => {
   });
 
   it.for([
-    ['hangs in its answer', hangs, 'the endpoint sent nothing for 0.05 s'],
+    ['hangs in mid-response', hangs, 'the endpoint sent nothing for 0.05 s'],
     ['breaks off', breaksOff, "the endpoint's response was truncated or malformed"],
     ['sends malformed JSON', malformed, "the endpoint's response was truncated or malformed"],
-    ['sends a page instead', noJson, "the endpoint's response was truncated or malformed"],
-  ] as const)('ends in words when it %s, after five tries', async ([, script, words]) => {
+    ['sends an HTML page', noJson, "the endpoint's response was truncated or malformed"],
+  ] as const)('gives a readable error after five attempts when it %s', async ([, script, words]) => {
     const done = await attempt([script], { idleMs: script === hangs ? 50 : 5000 });
     expect(done).toMatchObject({ ok: false, why: expect.stringContaining(words) });
     expect(done.why).toMatch(/\(5 tries\)$/);
@@ -315,7 +315,7 @@ describe('an endpoint that fails', () => {
     expect(usage(await attempt([fails(500), says('done')], { price }))).toMatchObject({ tokens: 1100, costMicros: 1100 });
   });
 
-  it('cannot be reached: that is said with the reason', async () => {
+  it('is reported with the cause if it is unreachable', async () => {
     const gone = await endpoint(says(''));
     await gone.close();
     const answer = await attemptAt(gone.url);
@@ -323,8 +323,8 @@ describe('an endpoint that fails', () => {
   });
 });
 
-describe('a model that goes wrong', () => {
-  it('is told about arguments that do not fit and tools that are not there, and stopped after five of them', async () => {
+describe('a misbehaving model', () => {
+  it('is told about invalid arguments and unknown tools, and stopped after five such calls', async () => {
     const mended = await attempt([
       calls(['edit', { path: 7 }], ['fly', {}]),
       calls(['read', '{"path": "su']),
@@ -347,7 +347,7 @@ describe('a model that goes wrong', () => {
     });
   });
 
-  it('is stopped when it repeats itself, and after its steps, its tokens or its money', async () => {
+  it('is stopped when it loops or reaches its step, token or cost limit', async () => {
     const list = calls(['list', {}]);
     expect((await attempt([list])).why).toMatch(/^the model made the same calls 4 times in a row/);
     const busy = [1, 2, 3, 4, 5].map((from) => calls(['read', { path: 'sum.js', from }]));
@@ -361,7 +361,7 @@ describe('a model that goes wrong', () => {
     );
   });
 
-  it('cannot fill the memory: an answer without end is cut off', async () => {
+  it('has an endless response cut off before it exhausts memory', async () => {
     const endless: Script = (response) => {
       response.writeHead(200, { 'content-type': 'text/event-stream' });
       const piece = JSON.stringify({ choices: [{ index: 0, delta: { content: 'x'.repeat(64 * 1024) }, finish_reason: null }] });

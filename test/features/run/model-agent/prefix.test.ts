@@ -17,7 +17,7 @@ import { taskSpec } from '../simulation/work-world.ts';
 afterEach(() => void vi.useRealTimers());
 
 /** What an attempt asks, until `answer` gives no calls any more. */
-async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, steps = 1): Promise<ModelRequest[]> {
+async function recordRequests(prompt: string, tools: Readonly<Record<string, Tool>>, steps = 1): Promise<ModelRequest[]> {
   const questions: ModelRequest[] = [];
   const ask = (question: ModelRequest): Promise<ModelResponse> => {
     questions.push({ ...question, messages: [...question.messages] });
@@ -34,12 +34,12 @@ async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, step
   return questions;
 }
 
-it('is the same for every task up to the task, in another place and year, and holds no number that could be a time or an id', async () => {
+it('the prompt prefix is identical across tasks, directories and dates, with no timestamps or ids', async () => {
   const first = async (task: work.TaskSpec, failure: string, now: string): Promise<readonly [tools: string, words: string]> => {
     vi.useFakeTimers({ toFake: ['Date'], now: new Date(now) });
     const root = mkdtempSync(join(tmpdir(), 'skein-prefix-'));
     const tools = createModelTools({ root, checks: task.checks.map((command) => ({ command, directory: '' })), env: {} });
-    const [question] = await asked(promptText(task, failure), tools);
+    const [question] = await recordRequests(promptText(task, failure), tools);
     rmSync(root, { recursive: true });
     const { instructions, messages } = question!;
     return [
@@ -56,9 +56,9 @@ it('is the same for every task up to the task, in another place and year, and ho
   expect(before.replace('Give at most 6,', '')).not.toMatch(/\d/); // the limit on decisions is a constant
 });
 
-it('grows at its end, and begins anew only when half of it was left out', async () => {
+it('the conversation is append-only, except for rare trims that drop half of it', async () => {
   const read: Tool = { says: '', input: Type.Object({}), run: () => ({ ok: true, text: 'long '.repeat(4_000) }) };
-  const questions = await asked('Read all of it', { read }, 60);
+  const questions = await recordRequests('Read all of it', { read }, 60);
   const texts = questions.map(({ messages }) => messages.map((message) => JSON.stringify(message)).join(''));
   const anew = texts.filter((text, i) => i > 0 && !text.startsWith(texts[i - 1]!));
   expect(texts).toHaveLength(60);

@@ -15,7 +15,7 @@ afterEach(() => {
   return server.close();
 });
 
-it('lands what a model did; its key is in no argument, environment, output or record', async ({ annotate }) => {
+it("lands a model's change without leaking its API key to arguments, environment, output or records", async ({ annotate }) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('model', { 'sum.js': CALCULATOR['sum.js']! });
   server = await endpoint(
@@ -52,9 +52,7 @@ it('lands what a model did; its key is in no argument, environment, output or re
   expect(execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], { cwd: top, encoding: 'utf8' })).toBe('');
 });
 
-it("takes the endpoint from SKEIN_MODEL_BASE_URL; a refused key stops the run with the endpoint's words", async ({
-  annotate,
-}) => {
+it("stops the run with the endpoint's error if SKEIN_MODEL_BASE_URL rejects the key", async ({ annotate }) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('model-down', { 'readme.md': 'x\n' });
   server = await endpoint(fails(401));
@@ -67,7 +65,7 @@ it("takes the endpoint from SKEIN_MODEL_BASE_URL; a refused key stops the run wi
   expect(server.sent).toHaveLength(1);
 });
 
-it('says before anything starts what is missing: an endpoint, a key, a package', async () => {
+it('reports a missing endpoint, key or package before the run starts', async () => {
   const top = repository('model-missing', { 'readme.md': 'x\n' });
   server = await endpoint(says(''));
   vi.stubEnv('NOBODY_API_KEY', 'x');

@@ -53,7 +53,7 @@ function project(server, settings = {}) {
 const TASK = ['-m', 'Add a.txt', '--agent', 'local', '--check', 'true'];
 const WRITE = { path: 'a.txt', text: 'a' };
 
-describe('the probe', { timeout: 120_000 }, () => {
+describe('the model server probe', { timeout: 120_000 }, () => {
   it.each([
     ['llama.cpp', llama(8192, false), { window: 8192, hasTools: false, slots: 4 }],
     ['Ollama', ollama(4096), { window: 4096, hasTools: true }],
@@ -64,7 +64,7 @@ describe('the probe', { timeout: 120_000 }, () => {
     expect(server.sent).toEqual([]);
   });
 
-  it("gets the smallest window among the proxy's servers that have a short name", async () => {
+  it("uses the smallest context window among the proxy's servers that match a short model name", async () => {
     const servers = await Promise.all([ollama(2048, 'other:latest'), ollama(8192), ollama(4096)].map((routes) => serve(routes)));
     const proxy = skein(project(servers[0]), ['models', 'serve', ...servers.map(({ url }) => url), '--listen', '0']);
     onTestFinished(() => proxy.kill('SIGTERM'));

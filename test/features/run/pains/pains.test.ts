@@ -106,8 +106,8 @@ note('watched');`,
 
 const WIDE = { width: 1_000, unicode: true, paint: (_: unknown, text: string) => text };
 
-describe('what fleets of agents do to people elsewhere', () => {
-  it('anthropics/claude-code#15487, agents started without bound: here they queue, and whoever takes too much memory, processes or files ends with the reason', async ({
+describe('problems reported for other agent frameworks', () => {
+  it('agents are queued, and stopped at their memory, process or file limits (anthropics/claude-code#15487)', async ({
     annotate,
   }) => {
     await annotate('one run for five tests');
@@ -131,16 +131,14 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(watch.evaluate(metrics.read())).toMatchObject([{ rule: 'agents-ended-by-limits', state: 'firing' }]);
   });
 
-  it('crewAIInc/crewAI#6414, agents that go in circles and spend: here both end by themselves, without any setting', async () => {
+  it('looping and overspending agents are stopped by default (crewAIInc/crewAI#6414)', async () => {
     const { of, view } = await badDay();
     expect(of('circle').detail).toBe('the agent was stopped because it kept repeating the same steps');
     expect(of('spend').detail).toMatch(/used 36 M tokens, and 30 M is the limit for each attempt/);
     expect(view.run.used!.claude!.tokens).toBeLessThan(300e6);
   });
 
-  it('fullsend-ai/fullsend#420, a stop that does not stop: here one order ends agents and what they started, and says so by name', async ({
-    annotate,
-  }) => {
+  it('one halt stops and lists the agents and their child processes (fullsend-ai/fullsend#420)', async ({ annotate }) => {
     await annotate('a whole run');
     const top = repository('stop', CHECK);
     const fleet = await fleetOf(top);
@@ -156,16 +154,14 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(leftOver(top)).toEqual([]);
   });
 
-  it('ruvnet/ruflo#1397, a status that lies: here a run whose host was killed is called interrupted, and nobody at work', async ({
-    annotate,
-  }) => {
+  it('a run whose host was killed shows as interrupted, with no active agent (ruvnet/ruflo#1397)', async ({ annotate }) => {
     await annotate('a sitting of a real process');
     const fleet = await fleetOf(await killed());
     expect((await fleet.list())[0]).toMatchObject({ run: '1', phase: 'interrupted' });
     expect(await fleet.read('1')).toMatchObject({ value: { state: 'stored', processes: [] } });
   });
 
-  it('numbers that nobody can check: here every one that the status shows follows from the signed ledger alone', async () => {
+  it('every number in the status can be derived from the signed ledger', async () => {
     const { fleet, view } = await badDay();
     const { ledger } = await fleet.evidence('1', []);
     const read = await fleet.read('1');
@@ -182,26 +178,24 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(shown(fromLedger(view, ledger!.rows))).toEqual(text);
   });
 
-  it('mastra-ai/mastra#19056, a crash that loses work or repeats it: here the run goes on and each task lands once', async ({
-    annotate,
-  }) => {
+  it('a run resumes after a crash and lands each task once (mastra-ai/mastra#19056)', async ({ annotate }) => {
     await annotate('a sitting of a real process');
     const { top, ended } = await resumed();
     expect([ended.code, ended.document.landed, ended.document.cost.total]).toEqual([0, 2, 'unknown']);
     expect(git(top, 'log', '--format=%s', 'skein/1').split('\n').toSorted()).toEqual(['first', 'one', 'two']);
   });
 
-  it('anthropics/claude-code#30152, agents that write over each other: here the later change is made again on top of the earlier one', async () => {
+  it('the later of two conflicting changes is redone on top of the earlier (anthropics/claude-code#30152)', async () => {
     const { top } = await badDay();
     expect(git(top, 'show', 'skein/1:list').split('\n').toSorted()).toEqual(['begin', 'four', 'one', 'three', 'two']);
   });
 
-  it('division-sh/swarm#2075, flows that cannot be tried without paying a model: here recorded agents take its place', async () => {
+  it('recorded agents replace a paid model in tests (division-sh/swarm#2075)', async () => {
     const { of } = await badDay();
     expect(of('correct')).toMatchObject({ state: 'landed', attempts: [{ cost: 0 }] });
   });
 
-  it('pydantic/pydantic-ai-harness#72, runs that cannot be played again: here every one replays to the same, and goes on from any entry', async () => {
+  it('a run replays deterministically and can be forked at any entry (pydantic/pydantic-ai-harness#72)', async () => {
     const { fleet } = await badDay();
     expect(await fleet.replay('1')).toMatchObject({ ok: true, value: { same: true, divergence: null } });
     const verified = await fleet.verify('1');
@@ -210,11 +204,11 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(forked, JSON.stringify(forked)).toMatchObject({ ok: true, value: { run: '2', from: '1' } });
   });
 
-  it('langchain-ai/langgraph#2549, a runtime that wants an account or a server: here nothing but the machine itself is spoken to', async () => {
+  it('a run needs no account or remote server (langchain-ai/langgraph#2549)', async () => {
     expect((await resumed()).said).toEqual(new Set(['watched']));
   });
 
-  it('a2aproject/A2A#1029, agents that can only call one another: here one says it once, every group hears it, and one of a pool takes it', async () => {
+  it('a published message reaches every group and one member of a pool (a2aproject/A2A#1029)', async () => {
     const heard: string[] = [];
     const bus = inProcessBus({ now: Date.now, onUndelivered: ({ audience }) => heard.push(`lost ${audience}`) });
     for (const name of ['a', 'b', 'c']) {

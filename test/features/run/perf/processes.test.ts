@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Exec } from '../../../../src/runtime/embedded/index.ts';
 import { bench, FILES, makeRepository, write } from '../repository/support.ts';
 
-it('an attempt on a known base starts four git processes: one for its workspace, three to take its change, none to compose it', async () => {
+it('an attempt on a known base starts four git processes: one for its workspace and three to commit its change', async () => {
   // Trees are cached by id for the whole process, so no other test may have this `src`.
   const known = await bench(makeRepository({ ...FILES, 'src/processes.js': '' }));
   const started: string[] = [];

@@ -18,7 +18,7 @@ import {
   write,
 } from './support.ts';
 
-it('composes the same payload into the same commit: author the agent, committer Skein, message as given', async () => {
+it('composes a deterministic commit with the agent as author and Skein as committer', async () => {
   const top = makeRepository();
   sh(top, 'config', 'commit.gpgSign', 'true');
   sh(top, 'config', 'gpg.program', '/bin/false');
@@ -34,7 +34,7 @@ it('composes the same payload into the same commit: author the agent, committer 
   );
 });
 
-it('puts changes on one another and names conflicts by path', async () => {
+it('stacks changes and reports conflicts by path', async () => {
   const b = await bench(makeRepository());
   const [one, two, three] = ['ONE', 'FIVE', 'uno'].map((text) => FILES['a.txt'].replace(text === 'FIVE' ? 'five' : 'one', text));
   const first = await b.attempt('one', { 'a.txt': one! });
@@ -49,7 +49,7 @@ it('puts changes on one another and names conflicts by path', async () => {
   });
 });
 
-it('composes no commit without a change: what somebody else did first leaves nothing, and that is no conflict', async () => {
+it('composes no commit and reports no conflict if the change is already on the branch', async () => {
   const b = await bench(makeRepository());
   const same = { 'a.txt': FILES['a.txt'].replace('one', 'ONE') };
   const first = await b.attempt('one', same);
@@ -58,7 +58,7 @@ it('composes no commit without a change: what somebody else did first leaves not
   expect(await b.compose(await b.take(path, 'two'), 'two', { onto: first })).toEqual({ ok: false, conflicts: [] });
 });
 
-it('merges by the base that was given, also where history knows another one', async () => {
+it('uses the given merge base regardless of history', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'a.txt': FILES['a.txt'].replace('five', 'FIVE') });
@@ -69,7 +69,7 @@ it('merges by the base that was given, also where history knows another one', as
   expect(composed.ok && sh(b.top, 'show', `${composed.commit}:a.txt`)).toBe('ONE\ntwo\nthree\nfour\nFIVE');
 });
 
-it('is not swayed by attributes or merge drivers in the working tree or configuration of the user', async () => {
+it("ignores attributes and merge drivers in the user's working tree and configuration", async () => {
   const b = await bench(makeRepository());
   const witness = join(temporary(), 'witness');
   sh(b.top, 'config', 'merge.evil.driver', `touch "${witness}"`);
@@ -87,7 +87,7 @@ const dyingAt = (step: repository.LandStep): repository.LandOptions => ({
 });
 const forgetLandings = (b: Bench): string => sh(b.top, 'update-ref', `refs/heads/skein/${b.run}`, b.base);
 
-it('crash at any step of a landing: running again lands once', async () => {
+it('lands exactly once when rerun after a crash at any step', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'n.txt': 'n' });
@@ -110,7 +110,7 @@ it('crash at any step of a landing: running again lands once', async () => {
   }
 });
 
-it('a batch lands by one move of the branch or not at all, also with a crash at any step', async () => {
+it('lands a batch atomically, even with a crash at any step', async () => {
   const b = await bench(makeRepository());
   const chain: { task: string; commit: string }[] = [];
   for (const task of ['one', 'two', 'three', 'four']) {
@@ -142,7 +142,7 @@ it('a batch lands by one move of the branch or not at all, also with a crash at 
   await expect(b.land(last, b.base, 'three', {}, chain.slice(0, 1))).rejects.toThrow('has commits outside its batch');
 });
 
-it('lands copies with the final messages, also on a draft, and knows them again under other messages', async () => {
+it('lands copies of commits with their final messages, and recognises them after rewording', async () => {
   const b = await bench(makeRepository());
   const drafts: { task: string; fence: number; commit: string }[] = [];
   for (const task of ['one', 'two', 'three']) {
@@ -194,7 +194,7 @@ it('names the tasks that a reset took off the branch, and not those that were on
   });
 });
 
-it('crash between taking, composing and landing: nothing has moved, and each step gives the same again', async () => {
+it('repeats committing and composing with identical results after a crash before landing', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'n.txt': 'n' });
@@ -206,7 +206,7 @@ it('crash between taking, composing and landing: nothing has moved, and each ste
   expect(await b.compose(taken)).toEqual(composed);
 });
 
-it('finds its branch somewhere else and says where', async () => {
+it('reports the actual tip if its branch has moved', async () => {
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'x.txt': 'x' });
   const { path } = await b.workspace('two');
@@ -218,7 +218,7 @@ it('finds its branch somewhere else and says where', async () => {
   await expect(b.land(b.base, first, 'two')).rejects.toThrow('has commits outside its batch');
 });
 
-it('closed task merged after restart: what is on the branch is not landed again, not even as another commit', async () => {
+it('does not land a task again after a restart, even as a different commit', async () => {
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
@@ -235,7 +235,7 @@ it('closed task merged after restart: what is on the branch is not landed again,
   expect(sh(b.top, 'rev-parse', `skein/${b.run}`)).toBe(second);
 });
 
-it('merged but open: the branch itself says what has landed, oldest first, with task and fence', async () => {
+it('reads landed tasks and their fencing tokens from the branch, oldest first', async () => {
   const b = await bench(makeRepository());
   const first = await b.attempt('a task: with words', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
@@ -245,7 +245,7 @@ it('merged but open: the branch itself says what has landed, oldest first, with 
   ]);
 });
 
-it('target checked out elsewhere: it refuses, names the place and leaves that working tree alone', async () => {
+it('refuses to land on a branch that is checked out elsewhere, and names that working tree', async () => {
   const b = await bench(makeRepository());
   const elsewhere = join(temporary(), 'else where');
   sh(b.top, 'worktree', 'add', '-q', elsewhere, `skein/${b.run}`);
@@ -283,7 +283,7 @@ it('is not stopped by hooks that fail, nor by a lock that a killed git left behi
   expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ ok: true, kind: 'fastForward' });
 });
 
-it('waits for a lock that somebody holds', async () => {
+it('waits for a git lock that another process holds', async () => {
   const b = await bench(makeRepository());
   const lock = join(b.top, '.git', 'refs', 'heads', 'skein', `${b.run}.lock`);
   writeFileSync(lock, '');
@@ -296,7 +296,7 @@ it('waits for a lock that somebody holds', async () => {
   expect(tries).toBe(3);
 });
 
-it('crash after any process it starts, locks left behind: taking, composing and landing again gives the same', async () => {
+it('gives the same result after a crash behind any git process, despite stale locks', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'n.txt': 'n' });

@@ -18,7 +18,7 @@ it('describes the repository from its top, a subdirectory and a linked working t
   expect(await repository.openRepository(io, linked)).toMatchObject({ ok: true, top: linked, head, branch: null });
 });
 
-it('says that work goes on from HEAD when the tree is dirty', async () => {
+it('reports that work starts from HEAD when the working tree is dirty', async () => {
   const top = makeRepository();
   write(top, { 'a.txt': 'x', 'new file.txt': 'y' });
   const opened = await repository.openRepository(io, top);
@@ -26,7 +26,7 @@ it('says that work goes on from HEAD when the tree is dirty', async () => {
   expect(opened.ok && opened.notes[0]).toContain('the run starts from HEAD');
 });
 
-it('says what is wrong and what to do: no repository, bare, no commits, no git, an old git', async () => {
+it('gives a remedy for a missing, bare or empty repository and for a missing or old git', async () => {
   const nowhere = temporary();
   expect(await repository.openRepository(io, nowhere)).toMatchObject({
     ok: false,
@@ -53,7 +53,7 @@ it('says what is wrong and what to do: no repository, bare, no commits, no git, 
   expect(old).toMatchObject({ ok: false, code: 4, message: 'git version 2.37.9 is too old' });
 });
 
-it('gives two runs that start at once different numbers, also in two working trees, and never one that was used', async () => {
+it('gives concurrent runs distinct, unused numbers, even across working trees', async () => {
   const top = makeRepository();
   const linked = join(temporary(), 'linked');
   sh(top, 'worktree', 'add', '-q', '--detach', linked);
@@ -69,13 +69,13 @@ it('gives two runs that start at once different numbers, also in two working tre
   expect(await repository.allocateRun(io, top, base)).toBe('5');
 });
 
-it('makes the branch at the base once and leaves it where it is after that', async () => {
+it("creates the run's branch at the base once and never resets it", async () => {
   const b = await bench(makeRepository());
   const landed = await b.attempt('t', { 'x.txt': 'x' });
   expect(await repository.ensureBranch(b.io, b.top, b.run, b.base)).toBe(landed);
 });
 
-it('takes a run away with its attempts, claim and branch, unless the branch is checked out', async () => {
+it("removes a run's attempts, reserved number and branch, unless the branch is checked out", async () => {
   const b = await bench(makeRepository());
   await b.attempt('t', { 'x.txt': 'x' });
   const before = sh(b.top, 'for-each-ref', '--format=%(refname)');
@@ -93,7 +93,7 @@ it('takes a run away with its attempts, claim and branch, unless the branch is c
   expect(sh(b.top, 'for-each-ref', '--format=%(refname)')).toBe('refs/heads/main');
 });
 
-it('names what an agent did to the repository of the user: refs, config, hooks, stash, exclude', async () => {
+it("reports an agent's changes to the user's refs, config, hooks, stash and exclude file", async () => {
   const top = makeRepository();
   sh(top, 'branch', 'other');
   commit(top, { 'b.txt': 'b' });
@@ -120,7 +120,7 @@ it('names what an agent did to the repository of the user: refs, config, hooks, 
   ]);
 });
 
-it('reports the ordinary work of the user apart, and holds the refs of the runtime against nobody', async () => {
+it("does not report the user's ordinary work or Skein's own refs as tampering", async () => {
   const b = await bench(makeRepository());
   const before = await repository.fingerprint(b.io, b.top);
   commit(b.top, { 'mine.txt': 'm' });
@@ -137,7 +137,7 @@ it('reports the ordinary work of the user apart, and holds the refs of the runti
   ]);
 });
 
-it('reads hooks where the configuration says they are, and does not fall over a hook that is a link to nowhere', async () => {
+it('reads hooks from the configured path and tolerates a dangling symlink', async () => {
   const top = makeRepository();
   sh(top, 'config', 'core.hooksPath', '.husky');
   executable(join(top, '.husky', 'pre-push'), '#!/bin/sh\n');

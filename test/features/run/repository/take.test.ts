@@ -10,7 +10,7 @@ const paths = (taken: work.TakeResult): readonly string[] => taken.files.map((fi
 const rules = (taken: work.TakeResult): readonly string[] =>
   taken.violations.map((one) => `${one.rule} ${one.detail.split(':')[0]}`);
 
-it('is one commit on the base, kept by its ref, with files, lines and patch, and the same a second time', async () => {
+it('captures a change idempotently as one commit on the base, with its ref, statistics and patch', async () => {
   const b = await bench(
     makeRepository({ ...FILES, 'old name.txt': 'a\nb\nc\nd\ne\nf\n', 'gone.txt': 'x\n', 'run.sh': 'echo\n' }),
   );
@@ -68,7 +68,7 @@ const habits: readonly [string, (path: string) => void][] = [
   ['marked the file as unchanged', (path) => sh(path, 'update-index', '--assume-unchanged', 'src/b.js')],
 ];
 let shared: Promise<Bench> | undefined;
-it.each(habits)('takes the same change when the agent %s', async (name, habit) => {
+it.each(habits)('captures the same change when the agent %s', async (name, habit) => {
   const b = await (shared ??= bench(makeRepository()));
   const { path } = await b.workspace(name);
   write(path, { 'src/b.js': 'export const b = 2;\n', 'src/c.js': 'export const c = 3;\n' });
@@ -78,17 +78,17 @@ it.each(habits)('takes the same change when the agent %s', async (name, habit) =
   expect(taken.violations).toEqual([]);
 });
 
-it('done without commit: the runtime commits, the agent need not', async () => {
+it('commits edits that the agent left uncommitted', async () => {
   const b = await bench(makeRepository());
   expect(await b.attempt('t', { 'a.txt': 'done\n' })).toBe(sh(b.top, 'rev-parse', `skein/${b.run}`));
 });
 
-it('says that nothing changed', async () => {
+it('reports an empty change', async () => {
   const b = await bench(makeRepository());
   expect(rules(await b.take((await b.workspace()).path))).toEqual(['empty-change no file differs from the base']);
 });
 
-it('ignores by the rules of the base, not by those the agent wrote, and never takes litter', async () => {
+it("applies the base's ignore rules instead of the agent's, and excludes junk files", async () => {
   const b = await bench(
     makeRepository({ '.gitignore': 'dist/\n*.log\n', 'pkg/.gitignore': '/out\n!keep.log\nsub/*.tmp\n', 'kept.log.txt': '' }),
   );
@@ -141,7 +141,7 @@ it('runs nothing that a hostile agent configured, and touches no ref of the user
   ).toEqual(before.split('\n').filter((line) => !line.includes('refs/skein/')));
 });
 
-it('leaves out and names links that lead out, repositories within, names that are .git elsewhere, and special files', async () => {
+it('excludes and reports escaping symlinks, nested repositories, aliases of .git and special files', async () => {
   const top = makeRepository({ ...FILES, 'Docs/x.md': 'x', 'dir/f.txt': 'f' });
   const b = await bench(top);
   const { path } = await b.workspace();
@@ -171,7 +171,7 @@ it('leaves out and names links that lead out, repositories within, names that ar
   );
 });
 
-it('takes a file that became a directory, a directory that became a file, and leaves out what became a pipe', async () => {
+it('captures swaps between a file and a directory, but excludes a file that became a pipe', async () => {
   const b = await bench(makeRepository({ file: 'f', 'dir/x': 'x', 'dir/y': 'y', pipe: 'p', link: 'l' }));
   const { path } = await b.workspace();
   for (const name of ['file', 'dir', 'pipe', 'link']) rmSync(join(path, name), { recursive: true });
@@ -188,7 +188,7 @@ it('takes a file that became a directory, a directory that became a file, and le
   expect(taken.violations).toEqual([{ rule: 'unsafe-path', detail: 'pipe: neither a file nor a link' }]);
 });
 
-it('takes a submodule that was checked out or staged at another commit, and names a repository that is none', async () => {
+it('captures a submodule at another commit, and reports a nested repository that is not a submodule', async () => {
   const top = makeRepository();
   const first = sh(top, 'rev-parse', 'HEAD');
   for (const name of ['moved', 'staged', 'tidied']) sh(top, 'update-index', '--add', '--cacheinfo', `160000,${first},${name}`);
@@ -208,7 +208,7 @@ it('takes a submodule that was checked out or staged at another commit, and name
   expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
 });
 
-it('takes ignored files that are tracked, added by force or no longer ignored, also in the next attempt', async () => {
+it('captures ignored files that are tracked, force-added or no longer ignored, also in the next attempt', async () => {
   const top = makeRepository({ '.gitignore': 'dist/\n*.log\n' });
   write(top, { 'dist/tracked.js': 'old' });
   sh(top, 'add', '-f', 'dist');
@@ -232,7 +232,7 @@ it('takes ignored files that are tracked, added by force or no longer ignored, a
   expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
 });
 
-it('sees an edit that keeps the size and the time of a file', async () => {
+it("detects an edit that preserves a file's size and modification time", async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   const { atime, mtime } = statSync(join(path, 'a.txt'));
@@ -241,7 +241,7 @@ it('sees an edit that keeps the size and the time of a file', async () => {
   expect(paths(await b.take(path))).toEqual(['a.txt']);
 });
 
-it('tells a workspace that is gone from one that its agent emptied', async () => {
+it('distinguishes a missing workspace from one whose clone the agent deleted', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   rmSync(path, { recursive: true });
@@ -279,7 +279,7 @@ it('keeps a summary of a patch whose text is over the limit', async () => {
   expect((await b.io.blobs.get(taken.patch)).toString()).toContain('33\t0\tlong.txt');
 });
 
-it('conflict markers left: they are taken as they are, for the check that refuses them', async () => {
+it('captures conflict markers unchanged, so that a later check can reject them', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'a.txt': '<<<<<<< ours\n=======\n>>>>>>> theirs\n' });
@@ -288,7 +288,7 @@ it('conflict markers left: they are taken as they are, for the check that refuse
   expect(sh(b.top, 'show', `${taken.commit}:a.txt`)).toContain('<<<<<<<');
 });
 
-it('keeps line endings as the attributes of the repository have them', async () => {
+it("applies the repository's attributes to line endings", async () => {
   const b = await bench(makeRepository({ '.gitattributes': '* text=auto eol=crlf\n', 'w.txt': 'one\ntwo\n' }));
   const { path } = await b.workspace();
   expect(readFileSync(join(path, 'w.txt'), 'utf8')).toBe('one\r\ntwo\r\n');

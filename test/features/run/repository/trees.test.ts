@@ -11,7 +11,7 @@ import { makeRepository, sh } from './support.ts';
 // Names that sort differently as files and as folders, and in UTF-8 and UTF-16.
 const PATHS = ['a', 'a.b', 'a0', 'd/x', 'd/y', 'd.x', 'd/e/z', 'd-/x', 'n/e/w', 'ü', '\u{1F600}', '\uFF5E', 'a/inner'];
 
-it('edits and merges to the tree that git gives, or leaves it to git', async () => {
+it("in-process tree edits and merges match git's result or fall back to git", async () => {
   const top = makeRepository({ a: '1', 'd/x': '2', 'd/y': '3', 'd/e/z': '4', ü: '5' });
   const io = { exec: direct };
   const options = { cwd: top, gitDir: join(top, '.git'), objects: join(top, '.git', 'objects') };

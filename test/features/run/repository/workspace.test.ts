@@ -16,7 +16,7 @@ it('gives a clean private repository, detached at the base, without remote, bran
   expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe(FILES['a.txt']);
 });
 
-it('writes what the agent makes into the clone alone', async () => {
+it("confines the agent's writes to the clone", async () => {
   const b = await bench(makeRepository());
   const before = sh(b.top, 'count-objects', '-v');
   const { path } = await b.workspace();
@@ -26,7 +26,7 @@ it('writes what the agent makes into the clone alone', async () => {
   expect(sh(b.top, 'count-objects', '-v')).toBe(before);
 });
 
-it('silent base: stands on the explicit commit although the branch and its remote have moved since', async () => {
+it('checks out the given commit although the branch and its remote have moved', async () => {
   const b = await bench(makeRepository());
   commit(b.top, { 'a.txt': 'later\n' });
   sh(b.top, 'update-ref', 'refs/remotes/origin/main', 'HEAD');
@@ -35,7 +35,7 @@ it('silent base: stands on the explicit commit although the branch and its remot
   expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe(FILES['a.txt']);
 });
 
-it('empty-commit repository: the workspace holds the files of HEAD, and an empty HEAD works too', async () => {
+it('contains the files of HEAD, even if HEAD is an empty commit', async () => {
   const top = makeRepository({});
   const empty = await bench(top);
   const first = await empty.workspace();
@@ -47,7 +47,7 @@ it('empty-commit repository: the workspace holds the files of HEAD, and an empty
   expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe('not empty');
 });
 
-it('is clean again when the same payload runs a second time after a crash', async () => {
+it('is clean when it is prepared again after a crash', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'left.txt': 'from the first try', 'a.txt': 'changed' });
@@ -127,7 +127,7 @@ it('runs no hook or file monitor of the user', async () => {
   expect(exists(witness)).toBe(false);
 });
 
-it('does not take what preparation put there, and does take what an earlier attempt added', async () => {
+it("excludes setup's files from the change, but includes an earlier attempt's", async () => {
   const b = await bench(makeRepository());
   const make = repository.workspaceActivity({
     places: b.places,
@@ -160,7 +160,7 @@ it('is gone after discard, even when the agent took away its own permissions', a
   expect(await discard({ run: b.run, task: 't', fence: 1 }, b.io)).toBeNull();
 });
 
-it('has one path for all attempts of a task, which a late discard or take of an earlier attempt leaves alone', async () => {
+it("keeps one path for a task's attempts, unaffected by late operations of an earlier attempt", async () => {
   const b = await bench(makeRepository());
   const discard = (fence: number): Promise<null> => repository.discardActivity(b)({ run: b.run, task: 't', fence }, b.io);
   const { path } = await b.workspace();
@@ -173,7 +173,7 @@ it('has one path for all attempts of a task, which a late discard or take of an 
   expect(exists(path)).toBe(false);
 });
 
-it('takes from and discards a workspace at the path of an earlier release', async () => {
+it('captures and discards a workspace at the path that an earlier release used', async () => {
   const b = await bench(makeRepository());
   const old = join(b.places.workspaces(b.run), 't-1', 'tree');
   write(old, { ...FILES, 'n.txt': 'n' });

@@ -48,7 +48,7 @@ describe('adding tasks to a live run', () => {
     await run.stop();
   });
 
-  it('completes a file after a crash of the run, without doubling a task', async () => {
+  it('finishes adding a task file after a crash, without duplicating a task', async () => {
     const { project, run, titles } = await liveRun();
     project.write({ 'more.md': list(300) });
     const adding = project.run('skein task add --from more.md');

@@ -84,7 +84,7 @@ describe('under any pool of agents', () => {
     expect(stolen).toBeGreaterThan(SEEDS.length);
   });
 
-  it('round robin, which never steals, fails that check', () => {
+  it('round robin without work stealing leaves ready tasks waiting', () => {
     const waits = SEEDS.slice(0, 20).flatMap(
       (seed) => waitsIn({ ...drawWorkload(seed), routing: { strategy: 'round-robin' } }).waits,
     );

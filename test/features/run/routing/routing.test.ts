@@ -70,7 +70,7 @@ describe('routing by reputation', () => {
     expect(wasted('reputation')).toBeLessThanOrEqual(4);
   });
 
-  it('keeps the turns of an agent that is new, little known, close, or more successful', () => {
+  it('keeps round robin for an agent that is new, rarely used, similarly scored or more successful', () => {
     for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 1, 1), rated('x', 680, 16, 4), rated('x', 600, 36, 4)])
       expect(chosen(other)).toEqual(['x turn', 'high turn']);
   });
@@ -90,7 +90,7 @@ describe('adaptive routing', () => {
     expect(firstAgents(play(agents, tasks(5, 3), { routing: { strategy: 'cheapest' } }))).not.toContain('costly');
   });
 
-  it('takes the best agent from the record, not from the price', () => {
+  it('picks the best agent by its history instead of its price', () => {
     const agents = [
       { ...CHEAP, standing: standing(19, 1) },
       { ...COSTLY, standing: standing(5, 15) },
@@ -109,7 +109,7 @@ describe('adaptive routing', () => {
     expect(firstAgents(play([{ ...CHEAP, standing: standing(1, 9) }, COSTLY], tasks(8)))).not.toContain('cheap');
   });
 
-  it('tries an agent again that began badly, and goes back to it', () => {
+  it('returns to an agent that failed at first but succeeds on a later trial', () => {
     const agents = firstAgents(play([{ ...CHEAP, standing: standing(0, 3) }, COSTLY], tasks(100), SERIAL));
     expect([agents[0], agents.at(-1)]).toEqual(['costly', 'cheap']);
   });
@@ -136,7 +136,7 @@ describe('adaptive routing', () => {
     expect(firstAgents(play(agents, tasks(12), SERIAL)).slice(4)).not.toContain('costly');
   });
 
-  it('skips repairs that keep failing, where a step up saves the attempt of the best agent', () => {
+  it('skips repairs that keep failing if escalating saves an attempt of the best agent', () => {
     const agents = [
       { ...CHEAP, skill: 0.7, standing: standing(70, 30) },
       { name: 'middle', price: 0.4, skill: ALWAYS, standing: standing(8, 2) },
@@ -171,14 +171,14 @@ describe('a senior agent', () => {
   const junior = { ...CHEAP, skill: NEVER };
   const routing = { ...ADAPTIVE, senior: { agent: 'costly', reserved: true } };
 
-  it.each(['adaptive', 'round-robin'] as const)('gets only what has used all its attempts, under %s', (strategy) => {
+  it.each(['adaptive', 'round-robin'] as const)('gets only tasks that have used all their attempts, under %s', (strategy) => {
     const run = play([junior, COSTLY], tasks(2), { routing: { ...routing, strategy } });
     for (const id of ['t0', 't1'])
       expect(routes(run, id)).toEqual([...Array<string>(3).fill('cheap only-agent'), 'costly senior']);
     expect(run.view.run.landed).toBe(2);
   });
 
-  it('has one attempt before the task is left to a person, and a resume starts with the others again', () => {
+  it('gets one attempt before the task is left to the user, and a resume starts with the other agents', () => {
     const run = play([junior, { ...COSTLY, skill: NEVER }], tasks(1), { routing, limits: { attemptsMax: 1 } });
     expect(recordOf(run, 't0').state).toBe('open');
     run.send(work.ResumeIntent, { run: '1', limits: run.view.run.spec.limits });
@@ -204,20 +204,20 @@ describe('an idle agent', () => {
   it.each([
     ['is busy', { atOnce: 1 }],
     ['is rate-limited', { rateLimited: 1 }],
-  ])('steals from one that %s', (obstacle, trouble) => {
+  ])('steals a task from an agent that %s', (obstacle, trouble) => {
     const run = play([{ ...CHEAP, ...trouble }, COSTLY], tasks(2));
     expect(run.view.run.landed).toBe(2);
     expect(routes(run, 't1').at(-1)).toBe('costly stolen');
     expect(reasons(run)).toContain(`stolen from cheap, which ${obstacle}`);
   });
 
-  it('steals from one that is paused, and the run does not stop for it', () => {
+  it('steals a task from a paused agent, so that the run continues', () => {
     const run = play([{ ...CHEAP, crashes: 1, standing: standing(500, 0) }, COSTLY], tasks(30), { limits: { agentsMax: 10 } });
     expect(run.view.run).toMatchObject({ reason: 'done', landed: 30 });
     expect(reasons(run)).toContain('stolen from cheap, which is paused');
   });
 
-  it('does not take the diff of an agent out of quarantine by repairing it', () => {
+  it("does not release a quarantined agent's diff by repairing it", () => {
     const agents = [
       { ...CHEAP, skill: NEVER, atOnce: 1 },
       { ...COSTLY, standing: standing(1, 0, { landed: 1 }) },
@@ -233,7 +233,7 @@ describe('an idle agent', () => {
     expect(recordOf(play(agents, tasks(1), { quarantine: 1 }), 't0').state).toBe('landed');
   });
 
-  it('leaves a task that names its agent, and under `cheapest` one that a cheaper agent can do', () => {
+  it('does not steal a task that names its agent, or under `cheapest` one that a cheaper agent can do', () => {
     const agents = [{ ...CHEAP, atOnce: 1 }, COSTLY];
     expect(firstAgents(play(agents, [task('t0'), task('t1', { agent: 'cheap' })]))).toEqual(['cheap', 'cheap']);
     expect(firstAgents(play(agents, tasks(2), { routing: { strategy: 'cheapest' } }))).toEqual(['cheap', 'cheap']);
@@ -241,7 +241,7 @@ describe('an idle agent', () => {
 });
 
 describe('a run that was started without routing', () => {
-  it('takes turns whatever the agents cost, and records no reason', () => {
+  it('uses round robin regardless of cost and records no routing reason', () => {
     const run = new ScriptedPool({ seed: 'routing', agents: [{ ...CHEAP, atOnce: 1 }, COSTLY], tasks: tasks(4) }).run();
     expect(firstAgents(run)).toEqual(['cheap', 'costly', 'cheap', 'costly']);
     expect(JSON.stringify([run.ledger, run.view])).not.toMatch(/"routed?"/);
@@ -262,7 +262,7 @@ describe('the queue of added tasks', () => {
     expect(firstAgents(pool.run())).toEqual(['cheap', 'costly']);
   });
 
-  it('takes 1,000 that have not ended, and another one when one has', () => {
+  it('holds at most 1,000 unfinished tasks, and accepts another when one ends', () => {
     const pool = new ScriptedPool({ seed: 'routing', agents: [CHEAP], tasks: tasks(1) });
     for (let n = 0; n <= 1000; n++) add(pool, `added-${n}`);
     expect(pool.view.tasks.at(-1)!.spec.id).toBe('added-999');

@@ -138,7 +138,7 @@ function acknowledgesEarly(ports: SimPorts, simulation: Simulation): SimPorts {
 
 export const PLANTED: readonly PlantedBug[] = [
   {
-    bug: 'every check of a commit is called green',
+    bug: 'every check of a commit is reported as passed',
     caughtBy: 'truthful',
     plan: { ...RED, tasks: [taskSpec('one')] },
     room: (room) =>
@@ -169,7 +169,7 @@ export const PLANTED: readonly PlantedBug[] = [
   { bug: 'effects leave before their commit is durable', caughtBy: 'durable', tamper: acknowledgesEarly },
   { bug: 'a message is acknowledged before its commit is durable', caughtBy: 'acknowledged', tamper: acknowledgesEarly },
   {
-    bug: 'an outcome of an older fence is accepted',
+    bug: 'an outcome with a stale fencing token is accepted',
     from: 53,
     caughtBy: 'concurrency',
     tamper: (ports) => {
@@ -204,10 +204,10 @@ export const PLANTED: readonly PlantedBug[] = [
         ),
       ),
   },
-  { bug: 'checks answer without looking', caughtBy: 'green', checksNothing: true },
+  { bug: 'checks pass without running', caughtBy: 'green', checksNothing: true },
   { bug: 'the text of a change is not screened', caughtBy: 'screened', screensNothing: true },
   {
-    bug: 'an activity of kind once is run again after a crash',
+    bug: 'an at-most-once activity runs again after a crash',
     caughtBy: 'once',
     tamper: (ports) =>
       withRecords(ports, (records) =>
@@ -219,7 +219,7 @@ export const PLANTED: readonly PlantedBug[] = [
       ),
   },
   {
-    bug: 'what a task needs is forgotten',
+    bug: 'task dependencies are ignored',
     caughtBy: 'needs',
     room: (room) => withSpec(room, (spec) => ({ ...spec, tasks: spec.tasks.map((task) => ({ ...task, needs: [] })) })),
   },
@@ -229,12 +229,12 @@ export const PLANTED: readonly PlantedBug[] = [
     room: (room) => withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, agentsMax: spec.limits.agentsMax + 1 } })),
   },
   {
-    bug: 'the money cap is not looked at',
+    bug: 'the cost limit is ignored',
     caughtBy: 'budget',
     room: (room) => withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, costMax: null } })),
   },
   {
-    bug: 'an agent is told what another one said',
+    bug: 'an agent receives the output of another agent',
     caughtBy: 'secrets',
     room: (room) =>
       withPerform(room, (activity) => {
@@ -245,7 +245,7 @@ export const PLANTED: readonly PlantedBug[] = [
       }),
   },
   {
-    bug: 'a change of a record is not put',
+    bug: 'a changed record is not stored',
     caughtBy: 'load-equals',
     room: (room) => withPut(room, (table, value) => ((value as { state?: string }).state === 'taking' ? undefined : value)),
   },
@@ -333,7 +333,7 @@ export const PLANTED: readonly PlantedBug[] = [
       }),
   },
   {
-    bug: 'an agent that has tasks of its own is given any',
+    bug: 'an agent that has tasks of its own is given other tasks',
     from: 2,
     caughtBy: 'rivals',
     room: (room) => withSpec(room, (spec) => ({ ...spec, agents: spec.agents.map((agent) => ({ ...agent, only: null })) })),
@@ -350,7 +350,7 @@ export const PLANTED: readonly PlantedBug[] = [
       ),
   },
   {
-    bug: 'probes that come last are not waited with',
+    bug: 'probes that should run last start early',
     from: 2,
     caughtBy: 'probes',
     room: (room) =>
@@ -368,7 +368,7 @@ export const PLANTED: readonly PlantedBug[] = [
         next({ ...input, outcome: { status: 'refused', refusal: { reason: 'unavailable', detail } } }, context, out);
       }),
   },
-  { bug: 'nobody looks whether a check was mended', caughtBy: 'mended', plan: RED, mendsNothing: true },
+  { bug: 'the repair of a failing check is not verified', caughtBy: 'mended', plan: RED, mendsNothing: true },
   {
     bug: 'an outcome is dropped',
     from: 1,

@@ -6,7 +6,7 @@ import { tell } from './stories.ts';
 const directory = new URL('../scenarios/', import.meta.url);
 const stories = readdirSync(directory).filter((file) => file.endsWith('.txt'));
 
-it.each(stories)('the story of %s goes as it is told', (file) => {
+it.each(stories)('the scenario %s matches its recorded transcript', (file) => {
   const path = new URL(file, directory);
   const written = readFileSync(path, 'utf8');
   const told = tell(written);

@@ -19,7 +19,7 @@ const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? tiered(2, 8));
 const STRIDE = SEEDS >= 1000 ? 1 : SEEDS >= 100 ? 2 : tiered(97, 29);
 const PLANTED_SEEDS_MAX = 1000;
 
-function drawn(seed: string, plant?: Plant, plan?: Plan): SimulationResult {
+function runSeed(seed: string, plant?: Plant, plan?: Plan): SimulationResult {
   return simulate({ seed }, (simulation) => {
     return new WorkWorld(simulation, plan ?? drawPlan(simulation.random.stream('plan')), plant);
   });
@@ -39,31 +39,31 @@ function* each<T>(count: number, run: (n: number) => T): Iterable<T> {
   for (let n = 0; n < count; n++) yield run(n);
 }
 
-describe('a run of work', () => {
+describe('a simulated run', () => {
   it(`keeps every invariant under ${SEEDS} seeds of faults, stops and resumes`, { timeout: 600_000 }, async ({ annotate }) => {
     await annotate(`${SEEDS} whole runs of up to nine tasks each`);
-    expectSound(each(SEEDS, (n) => drawn(String(n))));
+    expectSound(each(SEEDS, (n) => runSeed(String(n))));
   });
 
   it.each([
-    ['549', 'a batch had landed in part and three tries did not know'],
+    ['549', 'three attempts missed that a batch had partly landed'],
     ['388', 'a probe waits for tasks that wait for an agent that is halted'],
-  ])('keeps them under seed %s, where %s', (seed) => {
-    expectSound([drawn(seed)]);
+  ])('keeps every invariant under seed %s, where %s', (seed) => {
+    expectSound([runSeed(seed)]);
   });
 
-  it('is the same run, event by event, under the same seed', () => {
+  it('produces identical events for the same seed', () => {
     for (let n = 0; n < Math.min(SEEDS, 20) / 2; n++) {
-      const [first, second] = [drawn(String(n)), drawn(String(n))];
+      const [first, second] = [runSeed(String(n)), runSeed(String(n))];
       expect(second.hash, describeRun(first)).toBe(first.hash);
     }
   });
 
-  it('is another run under another seed', () => {
-    expect(new Set(each(6, (n) => drawn(String(n)).hash)).size).toBe(6);
+  it('differs for a different seed', () => {
+    expect(new Set(each(6, (n) => runSeed(String(n)).hash)).size).toBe(6);
   });
 
-  it('lands what can land when nothing goes wrong', () => {
+  it('lands every valid change when there are no faults', () => {
     let world: WorkWorld | null = null;
     const result = simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, FOUR)));
     expectSound([result]);
@@ -85,7 +85,7 @@ it.each([
   ['work.compose', 1, 'finished done ', 'open denied: forbidden by a policy'],
   ['work.check', 1, 'finished done ', 'open denied: forbidden by a policy'],
   ['work.land', 1, 'stopped landing-refused denied: forbidden by a policy', 'queued'],
-] as const)('%s that a policy forbids is asked for %i times, and the reason is kept', (forbidden, times, run, task) => {
+] as const)('%s that a policy forbids is requested %i times, and the reason is recorded', (forbidden, times, run, task) => {
   let world: WorkWorld | null = null;
   const plan: Plan = { ...PLAN, tasks: [taskSpec('one')], forbidden };
   expectSound([simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, plan)))]);
@@ -116,15 +116,15 @@ const QUEUED: Plan = {
 
 describe('a crash between any two steps', () => {
   const plans: readonly (readonly [string, Plan])[] = [
-    ['of four tasks', FOUR],
-    ['of rivals and probes', FOUND],
+    ['a run of four tasks', FOUR],
+    ['a run with rivals and probes', FOUND],
     ['of batches', QUEUED],
   ];
   const worlds: readonly (readonly [string, Partial<Faults>])[] = [
     ['none', { orphanStep: 0 }],
     ['all', { orphanStep: 1, orphansOutliveRestart: true }],
   ];
-  it.for(plans)('leaves the branch green and everything landed once: %s', { timeout: 300_000 }, async (of, { annotate }) => {
+  it.for(plans)('leaves the branch passing and each task landed once: %s', { timeout: 300_000 }, async (of, { annotate }) => {
     const [, plan] = of;
     const results = worlds.flatMap(([seed, faults], turn) => {
       const { steps } = planned(plan, { seed, faults, crashAtStep: 0 });
@@ -139,17 +139,21 @@ describe('a crash between any two steps', () => {
   });
 });
 
-describe('a checker counts only when it catches its planted bug', () => {
-  it.each(PLANTED.map((plant) => [plant.bug, plant] as const))('%s', { timeout: 120_000 }, (_bug, plant) => {
-    for (let n = 0; n < PLANTED_SEEDS_MAX; n++) {
-      const seed = ((plant.from ?? 0) + n) % PLANTED_SEEDS_MAX;
-      const { violations } = drawn(String(seed), plant, plant.plan);
-      if (violations.some(({ checker }) => checker === plant.caughtBy)) return;
-    }
-    expect.fail(`${PLANTED_SEEDS_MAX} seeds and the checker "${plant.caughtBy}" saw nothing`);
-  });
+describe('the invariant checkers', () => {
+  it.each(PLANTED.map((plant) => [plant.bug, plant] as const))(
+    'detect the injected bug: %s',
+    { timeout: 120_000 },
+    (_bug, plant) => {
+      for (let n = 0; n < PLANTED_SEEDS_MAX; n++) {
+        const seed = ((plant.from ?? 0) + n) % PLANTED_SEEDS_MAX;
+        const { violations } = runSeed(String(seed), plant, plant.plan);
+        if (violations.some(({ checker }) => checker === plant.caughtBy)) return;
+      }
+      expect.fail(`${PLANTED_SEEDS_MAX} seeds and the checker "${plant.caughtBy}" saw nothing`);
+    },
+  );
 
-  it('every checker has one', () => {
+  it('each have an injected bug to detect', () => {
     const caught = new Set<string>(PLANTED.map(({ caughtBy }) => caughtBy));
     // `ended` repeats in words what `liveness` measures.
     expect(Object.keys(CHECKERS).filter((checker) => !caught.has(checker))).toEqual(['ended']);
