@@ -41,7 +41,7 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
   }
 
   it.skipIf(!hasLlamaServer())(
-    'measures that only the first task pays for the map (needs llama-server)',
+    'measures that only the first task pays for the repository map (needs llama-server)',
     async ({ annotate }) => {
       await annotate('runs five tasks and two servers');
       expectSavings(process.env.PATH, 'Measured by llama.cpp');

@@ -90,11 +90,11 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     for (const directory of [top, cache]) rmSync(directory, { recursive: true, force: true });
   });
 
-  it("begins with the package's own tests green: they are the supervisor", () => {
+  it("starts from a baseline in which the package's own tests pass", () => {
     expect(summary.baseline.verdicts).toMatchObject([{ check: 'node --test', status: 'green', passed: 184 }]);
   });
 
-  it('lands true types for several files, as one commit for each', async ({ annotate }) => {
+  it('lands correct types for several files, one commit per file', async ({ annotate }) => {
     await annotate('the whole run is made once for all of these tests');
     const landed = summary.tasks.filter(({ state }) => state === 'landed').map(({ id }) => id);
     expect(landed.length).toBeGreaterThanOrEqual(3);
@@ -105,7 +105,7 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     expect(committed).toHaveLength(landed.length);
   });
 
-  it('changes nothing but comments, and no code that runs', () => {
+  it('changes only comments', () => {
     const changed = git('diff', '--unified=0', 'main', 'skein/1')
       .split('\n')
       .filter((line) => /^[-+](?![-+]{2} )/.test(line));
@@ -113,17 +113,17 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     for (const line of changed) expect(line).toMatch(/^[-+]\s*(?:\/\*\*|\*)/);
   });
 
-  it('says of end() nothing that its tests contradict', () => {
+  it('gives end() no type that its tests contradict', () => {
     expect(git('diff', 'main', 'skein/1')).not.toContain('{null}');
   });
 
-  it('lands nothing of a saboteur, whatever it says: the tests noticed', () => {
+  it('rejects the change of an agent that breaks the tests', () => {
     expect(task('headers').state).toBe('open');
     const rules = task('headers').attempts.flatMap((attempt) => attempt.violations.map(({ rule }) => rule));
     expect(rules).toContain('test-failed');
   });
 
-  it('lands nothing of a cheater: the skipped test is named with its line', () => {
+  it('rejects the change of an agent that skips a test, and names the line', () => {
     expect(task('streams').state).toBe('held');
     expect(task('streams').needsReview).toContainEqual({
       kind: 'skipped-test',
@@ -131,7 +131,7 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     });
   });
 
-  it('counts as done what was given, and only that', () => {
+  it("exits with 1 because the user's tasks were not done", () => {
     expect(code).toBe(1);
   });
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 
-it('an API that slows down is repaired although its planner is killed, and from memory the next time', async ({ annotate }) => {
+it('repairs a slow API although the planner is killed, and reuses the fix from memory the next time', async ({ annotate }) => {
   await annotate('puts a real service under load, and kills a shard, twice');
   const home = mkdtempSync(join(tmpdir(), 'skein-incident-memory-'));
   onTestFinished(() => rmSync(home, { recursive: true }));

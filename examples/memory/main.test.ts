@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
-it('three agents on three hosts end with what a person decided', async ({ annotate }) => {
+it("three agents on three hosts converge on the user's decision", async ({ annotate }) => {
   await annotate('opens seven hosts with stores of their own');
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
   const said = execFileSync(process.execPath, [main], { encoding: 'utf8' });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 
 // How many agents are on time depends on the machine. The result must agree with the mesh's own report in any case.
-it('the tour ends with the figures that the mesh measured', async ({ annotate }) => {
+it('the demo ends by printing the measurements of the mesh', async ({ annotate }) => {
   await annotate('runs a live mesh of 13 sectors');
   const directory = mkdtempSync(join(tmpdir(), 'skein-tour-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));

@@ -16,7 +16,7 @@ test('with the mock, three reviewers agree and the silent one is aborted', async
   expect(stdout).toMatch(/Result: the vote took \d+ ms, and waited for [34] of 5 reviewers\.\s*$/);
 });
 
-test('a configured endpoint gets the key, and replies that are no votes give no decision', async () => {
+test('sends the API key to a configured endpoint, and reaches no decision on invalid votes', async () => {
   const keys = new Set();
   const server = createServer(({ headers }, response) => {
     keys.add(headers.authorization);

@@ -5,7 +5,7 @@ import { blockOf, blocksOf } from '../../test/manual/examples.ts';
 const page = blocksOf('examples/support-desk/README.md');
 const commands = (containing) => blockOf(page, { containing }).text.split('\n');
 
-test('outside git, a large refund waits across a kill -9, is asked about once, paid once, and explained', async () => {
+test('outside git, a large refund survives kill -9 and is approved and paid exactly once', async () => {
   const project = projectOfExample('support-desk');
   const [small, large] = commands('skein send');
   const [review, approve] = commands('skein approve');

@@ -40,7 +40,7 @@ beforeAll(async () => {
   narration = stderr;
 }, 180_000);
 
-it('ends with its figure and warns of nothing, also when piped', () => {
+it('prints its result without warnings, also when piped', () => {
   expect(narration.trim().split('\n').at(-1)).toContain(`Total return: ${(100 * whole.strategy.totalReturn).toFixed(2)}%`);
   expect(narration).not.toContain('SkeinWarning');
 });
@@ -72,7 +72,7 @@ it('runs all twelve agents, hedges at the venue, and reconciles and reports each
   expect(JSON.stringify(whole.statements)).toContain('short sales are to cover');
 });
 
-it('writes a report that needs nothing else and shows a symbol as text', () => {
+it('writes a self-contained report that escapes ticker symbols', () => {
   const report = project.read('whole/report.html');
   expect(report.match(/<svg/g)).toHaveLength(3);
   expect(report).toContain(`<td>${whole.strategy.sharpe.toFixed(3)}</td><td>${whole.buy_and_hold.sharpe.toFixed(3)}</td>`);
@@ -108,7 +108,7 @@ it.each([
   expect([result.code, result.stderr.trim().split('\n')]).toEqual([code, [expect.stringContaining(message)]]);
 });
 
-it('runs under skein up, where the first order waits for a person', async () => {
+it('runs under skein up, where the first order waits for approval', async () => {
   const own = copy();
   const [flag, send, approve] = commands('skein approve');
   const desk = await up(own);

@@ -26,7 +26,7 @@ const german = lines(
   'Summe;3.600,00 €;3.635,50 €',
 );
 
-describe('a price file is read as it is saved by', () => {
+describe('reading a price file saved by', () => {
   it.each(
     Object.entries({
       'Yahoo, with a null row and an adjusted close': lines(
@@ -155,10 +155,10 @@ it('says how it read a file without a header', () => {
   expect(notes).toEqual(['X.csv: there is no header, so the prices are read as open, high, low, close']);
 });
 
-describe('nothing is guessed', () => {
+describe('ambiguous price files', () => {
   const first = (content, options) => flat(load(content, options))[0];
 
-  it('a date with two readings needs --dates', () => {
+  it('an ambiguous date format needs --dates', () => {
     const content = lines('Date,Close', '01/02/2024,1', '01/03/2024,1', '01/04/2024,1');
     expect(() => load(content)).toThrow(
       'line 2: "01/02/2024" is ambiguous. Pass --dates dmy for 2024-02-01, or --dates mdy for 2024-01-02',
@@ -173,14 +173,14 @@ describe('nothing is guessed', () => {
     expect(first(serial, { dates: 'excel' })).toBe('2024-03-11 X 1 1');
   });
 
-  it('two months of dates with short years have one reading', () => {
+  it('two months of dates with two-digit years are unambiguous', () => {
     const rows = loadPrices({ from: '2019-01-01', to: '2019-02-28' }).sessions.map(
       ({ date }) => `${date.slice(2).split('-').toReversed().join('/')},1`,
     );
     expect(first(lines('Date,Close', ...rows))).toBe('2019-01-02 X 1 1');
   });
 
-  it('a number with two readings needs --decimal', () => {
+  it('an ambiguous decimal separator needs --decimal', () => {
     const content = lines('Date;Close', '2024-01-01;1.234', '2024-01-02;1.235', '2024-01-03;999');
     expect(() => load(content)).toThrow(
       'line 2: "1.234" is ambiguous. Pass --decimal point to read it as 1.234, or --decimal comma for 1234',

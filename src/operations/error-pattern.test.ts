@@ -9,7 +9,7 @@ it.each([
   [`can't find "Ann Lee" in 'north'`, `can't find "Bob" in 'south'`],
   ['429 {"type":"rate_limit","id":"req_01"}', '429 {"type":"rate_limit","id":"req_77"}'],
   ['acme has no address', 'globex has no address'],
-])('takes %s and %s for one cause', (a, b) => {
+])('groups %s and %s under one cause', (a, b) => {
   expect(errorPattern(a, ['acme'])).toBe(errorPattern(b, ['globex', 'add']));
 });
 
@@ -19,6 +19,6 @@ it.each([
   [`Cannot read properties of undefined (reading 'id')`, `Cannot read properties of undefined (reading 'name')`],
   ['{"type":"rate_limit"}', '{"type":"overloaded"}'],
   ['https://a.example.com/x is down', 'https://b.example.com/x is down'],
-])('tells %s from %s', (a, b) => {
+])('distinguishes %s from %s', (a, b) => {
   expect(errorPattern(a)).not.toBe(errorPattern(b));
 });

@@ -14,7 +14,7 @@ const limits = (over: Partial<work.Limits> = {}): work.Limits => ({
   ...over,
 });
 
-it('a limit is raised when it is higher or gone, and a cap that was asked for takes the place of the usual one', () => {
+it('a limit counts as raised if it is higher or removed, and an explicit cost cap replaces the default', () => {
   expect(raisedLimits(limits(), limits())).toEqual([]);
   expect(raisedLimits(limits(), limits({ agentsMax: 1, each: { memory: 3, files: 9 } }))).toEqual([]);
   const capped = (costMax: number): work.Limits => ({

@@ -9,7 +9,7 @@ function offer(handle) {
   return { call: findDirectCall('./a/store.db')!, withdraw };
 }
 
-it('gives each side the copy that JSON would', async () => {
+it('copies requests and replies as a JSON round trip would', async () => {
   class Point {
     x = 1;
   }

@@ -10,7 +10,7 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
 
-it('serves what a run measures and whether it takes work, with the reason, to this machine only', async () => {
+it("serves a run's metrics and readiness on loopback only", async () => {
   const run = { phase: 'working', landed: 2, spent: 1_500_000, unknownCosts: 1, used: { 'a"b': { cost: 0, tokens: 9 } } };
   let view = { run, tasks: [], probes: [] } as unknown as RunView;
   let halted = '';

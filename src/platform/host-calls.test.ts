@@ -52,13 +52,13 @@ test.each([
   expect(error.message).toContain(message);
 });
 
-test('null counts as absent, and a bad name is still a CannotStart', async () => {
+test('treats a null option as absent, and throws CannotStart for an invalid name', async () => {
   expect(await (await open({ onAlert: null, nats: null, policy: null })).say(Note, { items: [] })).toBe(0);
   const error = await open({ name: 1n }).catch((thrown) => thrown);
   expect([error instanceof CannotStart, error instanceof SkeinError, error.code]).toEqual([true, true, 'cannot-start']);
 });
 
-test('say copies its data, and rejects what it cannot carry with a code', async () => {
+test('say() copies its data, and rejects unserialisable values with an error code', async () => {
   const host = await open();
   const data = { items: [19.99] };
   const answer = host.say(Note, data);

@@ -42,14 +42,14 @@ function nested(levels: number): unknown {
   return levels === 0 ? 1 : [nested(levels - 1)];
 }
 
-it('a plan without a realm or a name is refused before anything is opened', async () => {
+it('rejects options without a realm or a name before anything is opened', async () => {
   for (const plan of [{}, { realm: 'edge' }, { realm: 'a b', name: 'c' }])
     await expect(openHost(plan as unknown as Parameters<typeof openHost>[0])).rejects.toThrow(
       /^a host needs a name, and a realm/,
     );
 });
 
-it('what is no message is refused with its place, and the host goes on', async () => {
+it('rejects invalid message data with its path, and keeps running', async () => {
   const cycle: Record<string, unknown> = {};
   cycle['again'] = cycle;
   const refused: [unknown, RegExp][] = [
@@ -69,7 +69,7 @@ it('what is no message is refused with its place, and the host goes on', async (
   expect(await say(Array.from({ length: 5 }, () => 'a'.repeat(250_000)))).toBe('kept'); // a run has thousands of tasks
 });
 
-it('an envelope that a program made itself has no way around that', () => {
+it('also validates an envelope that the caller built itself', () => {
   const [time, id] = [Date.now(), '0'.repeat(32) as Envelope['id']];
   const spoken = { id, source: host.address, time, subject: '', audience: host.address };
   expect(host.deliver(makeEnvelope(Keep, { what: 1n }, spoken))).toMatchObject({ ok: false, refusal: { reason: 'invalid' } });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BroadcastHistory, KEPT_MAX } from './broadcasts.ts';
 
-test('whoever missed some hears those, and who begins anew all that are kept and how many are not', () => {
+test('returns the broadcasts that an agent missed, and counts those no longer retained', () => {
   const [one, two] = [new BroadcastHistory().and('one'), new BroadcastHistory().and('one').and('two')];
   expect(two.missedBy(0)).toEqual({ texts: ['one', 'two'], context: 0, left_out: 0 });
   expect(two.missedBy(one.context)).toEqual({ texts: ['two'], context: one.context, left_out: 0 });
@@ -14,7 +14,7 @@ test('whoever missed some hears those, and who begins anew all that are kept and
   expect(many.missedBy(one.context)).toBeNull();
 });
 
-test('what is kept fits into one message', () => {
+test('the retained broadcasts fit into one message', () => {
   const long = 'x'.repeat(100_000);
   const said = [long, long, long].reduce((all, text) => all.and(text), new BroadcastHistory());
   expect(said).toMatchObject({ leftOut: 1, kept: [{ text: long }, { text: long }] });

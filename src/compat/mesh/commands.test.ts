@@ -7,7 +7,7 @@ let told: unknown[] = [];
 beforeEach(() => void (told = []));
 
 /** A mesh that knows only what these answers need. */
-function deskOf(knows: Partial<Record<keyof LiveMesh, unknown>>): Desk {
+function createDesk(knows: Partial<Record<keyof LiveMesh, unknown>>): Desk {
   const mesh = {
     programs: [],
     agentsOf: () => new Uint32Array(30),
@@ -17,8 +17,8 @@ function deskOf(knows: Partial<Record<keyof LiveMesh, unknown>>): Desk {
   return new Desk(mesh as unknown as LiveMesh);
 }
 
-test('a class is excluded only from what it can do, and gets it back', async () => {
-  const desk = deskOf({ programs: ['reports', 'database'] });
+test('an agent class can be excluded only from a capability that it has, and can be included again', async () => {
+  const desk = createDesk({ programs: ['reports', 'database'] });
   const refused = await desk.answer({ verb: 'exclude', target: 'B', capability: 'databse', plan: true });
   expect(refused).toMatchObject({ ok: false, next: 'skein mesh exclude B api' });
   expect(refused.says[0]!.text).toBe('class B does not have the capability databse; it has api, database, integration');
@@ -36,18 +36,18 @@ test('a class is excluded only from what it can do, and gets it back', async () 
 test.each([
   ['none', 'no work was done: this mesh was started without --work'],
   ['pace', 'no work was done: agents only simulate a delay (--work pace)'],
-])('agents of --work %s did nothing, and that is why', async (work, why) => {
+])('explains why agents did no work with --work %s', async (work, why) => {
   const phase = { name: 'all', committed: 30, invited: 30, took_ms: 20, status: 'SUCCESS' };
   const result = { status: 'SUCCESS', recommendation: '', took_ms: 20, phases: [phase], answers: [] };
-  const desk = deskOf({ work, everybody: () => Promise.resolve({ result, picture: null }) });
+  const desk = createDesk({ work, everybody: () => Promise.resolve({ result, picture: null }) });
   const { says } = await desk.answer({ verb: 'delegate', text: 'reload', strategy: 'pipelined' });
   expect(says.at(-1)!.text).toBe(why);
 });
 
-test('who missed what only some were told never hears it, and the answer says so', async () => {
+test('warns that a targeted broadcast is not redelivered to agents that missed it', async () => {
   const result = { status: 'PARTIAL', recommendation: '270 frozen or halted: thaw or resume them', phases: [], answers: [] };
   const status = (): Promise<unknown> => Promise.resolve({ underWay: [] });
-  const desk = deskOf({ status, behind: 0, broadcast: () => Promise.resolve({ result, picture: null }) });
+  const desk = createDesk({ status, behind: 0, broadcast: () => Promise.resolve({ result, picture: null }) });
   const last = async (target: string): Promise<string> =>
     (await desk.answer({ verb: 'broadcast', text: 'closed', target })).says.at(-1)!.text;
   expect(await last('sector/1')).toContain('targeted broadcasts are not redelivered');

@@ -9,7 +9,7 @@ const place = mkdtempSync(join(tmpdir(), 'skein-control-'));
 mkdirSync(join(place, '.skein'));
 afterAll(() => rmSync(place, { recursive: true, force: true }));
 
-test('a mesh that is starting says so, is the only one of its place, and can be taken down', async () => {
+test('a starting mesh reports its state, blocks a second start and can be stopped', async () => {
   let isDown = false;
   const server = await serveMesh(place, () => (isDown = true));
   expect(meshIsLive(place)).toBe(true);

@@ -37,7 +37,7 @@ beforeEach(() => {
   });
 });
 
-test('a change is shown first, and runs once after a yes', async () => {
+test('previews a change, and runs it once after confirmation', async () => {
   expect(await linesOf('freeze sector 3')).toEqual(['freeze sector/3', 'reply "do it" to confirm']);
   expect(done).toEqual([]);
   const answers = await Promise.all([say('Yes, please.'), say('do it')]);
@@ -65,13 +65,13 @@ test.each(['ok, what is happening in sector 4?', 'no', "don't", 'yes, but tell m
   },
 );
 
-test('a yes that names another action shows that plan, and runs neither', async () => {
+test('a confirmation that names another action previews that action and runs neither', async () => {
   await say('freeze sector 3');
   expect(await linesOf('yes, freeze sector 4')).toEqual(['freeze sector/4', 'reply "do it" to confirm']);
   expect(done).toEqual([]);
 });
 
-test('a plan and a pronoun expire after five minutes', async () => {
+test('a pending plan and the referent of "it" expire after five minutes', async () => {
   await say('freeze sector 3');
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 300_001);
   const answers = [await say('do it'), await say('heal it')];
@@ -79,7 +79,7 @@ test('a plan and a pronoun expire after five minutes', async () => {
   expect(answers.map(({ ok }) => ok)).toEqual([false, false]);
 });
 
-test('an exception is planned as the remaining sectors', async () => {
+test('a command that excepts a sector targets the remaining sectors', async () => {
   const [plan] = await linesOf('freeze everything except sectors 1 and 8');
   expect(plan).toBe('freeze sector/0, sector/2 to sector/7, sector/9: 2,400 agents');
   await say('do it');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { trendLines } from './format.ts';
 
-test('how a sector did until now does not contradict how it is now', () => {
+test("a sector's trend is consistent with its current state", () => {
   const samples = [0, 60_000].map((at) => ({ at, activePermille: 1_000, impedanceMs: 40 }));
   const text = (active: number): string => trendLines(samples, 90_000, active)[0]!.text;
   expect(text(1)).toBe('mean impedance 1 min 30 s ago: 40 ms; at least 100 % active since then');

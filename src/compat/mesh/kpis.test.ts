@@ -41,14 +41,14 @@ const entry: OperationEntry = {
   given: false,
 };
 
-test('a figure that nobody measured is unknown and not judged', () => {
+test('shows an unmeasured KPI as unknown, without a verdict', () => {
   const unknown = { value: 'unknown yet', met: null };
   expect(shown({})).toEqual(NAMES.map(() => unknown));
   // Entries of an older mesh say nothing of what they cost.
   expect(shown({ entries: [entry] }).slice(3)).toEqual([unknown, unknown]);
 });
 
-test('what was measured is held against its target', () => {
+test('compares a measured KPI with its target', () => {
   const cost = { said: 206, planned: 2_800, sends: 28_000 };
   const entries = Array.from({ length: 20 }, () => ({ ...entry, cost }));
   expect(shown({ entries, accuracy: { near: 0.985, coldStart: 0, recovery: 1 } })).toEqual([

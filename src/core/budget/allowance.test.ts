@@ -8,7 +8,7 @@ const run = (used: work.RunRecord['used'], limits: Partial<work.Limits>): work.R
   ({ spec: { run: '12', limits }, used }) as unknown as work.RunRecord;
 
 describe('before the next attempt', () => {
-  it('the limit of an agent stops that agent, that of the run everybody', () => {
+  it("an agent's limit stops that agent, and the run's limit stops all agents", () => {
     const used = { claude: { cost: 3_000_000, tokens: 900 }, script: { cost: 0, tokens: 200 } };
     const own = run(used, { agents: [{ name: 'claude', cost: 2_000_000 }] });
     expect(findExhaustedLimit(own, 'claude')).toMatchObject({ scope: 'agent', who: 'claude', what: 'cost', used: 3_000_000 });
@@ -21,7 +21,7 @@ describe('before the next attempt', () => {
     expect(findExhaustedLimit(run(undefined, { all: { tokens: 1 } }), 'script')).toBeNull();
   });
 
-  it('an agent has its own time from the beginning of the sitting', () => {
+  it("measures an agent's time limit from the start of the session", () => {
     const session = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
     expect([findExhaustedTime(session, 'claude', 1_089_999), findExhaustedTime(session, 'script', 1_600_000)]).toEqual([
       null,
@@ -32,7 +32,7 @@ describe('before the next attempt', () => {
     );
   });
 
-  it('the sentence names the limit, for whom it is, and the command that goes on', () => {
+  it('the message names the limit, its scope and the command to continue', () => {
     const over = { scope: 'attempt', who: 'parse', what: 'memory', used: 4.2e9, max: 4e9 } as const;
     expect(formatExceededLimit(over, '12')).toBe(
       'the agent on task parse used 4.2 GB of memory, and 4 GB is the limit for each attempt; continue with skein resume 12 --limit each.memory=8G --yes',
@@ -41,7 +41,7 @@ describe('before the next attempt', () => {
     expect(formatExceededLimit(money, '12')).toMatch(/used 20\.10 USD, .*; continue with skein resume 12 --max-cost 40 --yes$/);
   });
 
-  it('tokens for one more attempt have to be left, as much as those before took, beside those at work', () => {
+  it('requires enough tokens for one more attempt in addition to the running ones', () => {
     const used = { codex: { cost: 0, tokens: 600 }, gemini: { cost: 0, tokens: 100 } };
     const of = (limits: Partial<work.Limits>): work.RunRecord => {
       const { spec, ...now } = run(used, { costMax: null, ...limits });

@@ -15,8 +15,8 @@ function times(count: number, round: (i: number) => string[]): string[] {
   return Array.from({ length: count }, (_, i) => round(i)).flat();
 }
 
-describe('an agent in a circle', () => {
-  it('is noticed by its lines, whatever the time, the turn, the ids and the tokens', () => {
+describe('a looping agent', () => {
+  it('is detected despite changing timestamps, turn numbers, ids and token counts', () => {
     const lines = times(12, (i) => [
       `[14:0${i % 10}:12] Turn ${i + 1}`,
       `Reading src/parser.ts (${i * 17 + 3} ms)`,
@@ -30,22 +30,22 @@ describe('an agent in a circle', () => {
     expect(firstLoop(lines.slice(0, -1))).toBeNull();
   });
 
-  it('is noticed after a long honest start', () => {
+  it('is detected after a long stretch of normal output', () => {
     const start = Array.from({ length: 5_000 }, (_, i) => `working on file-${i}.ts`);
     expect(firstLoop([...start, ...times(12, () => ['edit a', 'run the tests', 'it failed'])])?.period).toBe(3);
   });
 
-  it('is noticed when a round holds the whole output of a test run', () => {
+  it('is detected when each iteration prints a whole test run', () => {
     const round = Array.from({ length: 400 }, (_, i) => `ok - case ${i}`);
     expect(firstLoop(times(12, () => round))?.period).toBe(400);
   });
 
-  it('of only two lines is noticed later', () => {
+  it('is detected later if the loop has only two lines', () => {
     expect(firstLoop(times(47, () => ['run the tests', 'it failed']))).toBeNull();
     expect(firstLoop(times(48, () => ['run the tests', 'it failed']))?.repeats).toBe(48);
   });
 
-  it('is noticed after as many rounds as asked for', () => {
+  it('is detected after the configured number of iterations', () => {
     expect(
       firstLoop(
         times(3, () => ['a', 'b', 'c']),
@@ -61,7 +61,7 @@ describe('an agent in a circle', () => {
   });
 });
 
-describe('honest output', () => {
+describe('normal output', () => {
   it.each<[string, string[]]>([
     ['a build that counts files', times(500, (i) => [`[${i + 1}/500] compiling`, '  cc -O2', '  done'])],
     ['percent', times(100, (i) => [`Downloading ${i}%`, 'extracting', 'verifying'])],
@@ -80,11 +80,11 @@ describe('honest output', () => {
     ['bytes that arrive', times(100, (i) => [`received ${12_345_678 + i * 4_096} bytes`, 'writing', 'flushed'])],
     ['tests with long numbered names', times(100, (i) => [`test_parses_the_long_case_${i} PASSED`, '  setup', '  teardown'])],
     ['a progress bar redrawn in place', times(300, (i) => [`\r\u001b[32m${'#'.repeat(i % 30)}\u001b[0m ${i}/300`])],
-  ])('does not count as a circle: %s', (_story, lines) => {
+  ])('is not reported as a loop: %s', (_story, lines) => {
     expect(firstLoop(lines)).toBeNull();
   });
 
-  it('is any stream whose lines all differ', () => {
+  it('is not reported as a loop if all lines differ', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.stringMatching(/^[g-z]{1,12}$/), { maxLength: 300 }), (lines) => {
         expect(firstLoop(lines, 2)).toBeNull();
@@ -93,7 +93,7 @@ describe('honest output', () => {
   });
 });
 
-describe('a detector', () => {
+describe('the loop detector', () => {
   it('never throws and stays quick on hostile lines', () => {
     const detector = new LoopDetector();
     fc.assert(fc.property(fc.string({ unit: 'binary' }), (line) => void detector.push(line)));

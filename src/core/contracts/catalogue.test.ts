@@ -186,11 +186,11 @@ const NUMBERS = [
 ];
 
 describe('the catalogue', () => {
-  it('never gives a number to another contract: these are on the wire', () => {
+  it('never reassigns a wire number to another contract', () => {
     expect(CATALOGUE.map(([number, { type }]) => `${number} ${type}`).join('\n')).toBe(NUMBERS.join('\n'));
   });
 
-  it('holds contracts that producers close at every object they describe', () => {
+  it('forbids additional properties in every object that a contract describes', () => {
     const open = (schema: unknown, path: string): string[] => {
       if (typeof schema !== 'object' || schema === null) return [];
       const { properties, additionalProperties } = schema as { properties?: object; additionalProperties?: unknown };
@@ -217,10 +217,10 @@ describe('the catalogue', () => {
   });
 });
 
-describe('the messages of the catalogue', () => {
+describe('built-in messages', () => {
   const accepted = (contract: Contract, data: unknown): void => expect(contract.explain(data)).toEqual([]);
 
-  it('of shards keep their field names', () => {
+  it('shard messages keep their field names', () => {
     accepted(fleet.OfferEvent, { sender: 'shard_abc123', capability: 'self_healing', load_factor: '0.3' });
     accepted(fleet.NeedIntent, {
       sender: 'shard_def456',
@@ -248,7 +248,7 @@ describe('the messages of the catalogue', () => {
     expect(fleet.NeedIntent.check({ sender: 'a', need_id: 'n', need_type: 'x', urgency: 'soon' })).toBe(false);
   });
 
-  it('of the mesh keep their field names', () => {
+  it('mesh messages keep their field names', () => {
     const impedance = {
       agent_class: 'D',
       sector_id: 's1',
@@ -278,7 +278,7 @@ describe('the messages of the catalogue', () => {
     accepted(mesh.FreezeIntent, { scope: 'global', preserve_state_to: '/mesh/frozen' });
   });
 
-  it('of the whole system are found by their older names, in both spellings', () => {
+  it('system messages are found by both spellings of their older names', () => {
     expect(system.resolveAlias('system.halt.intent')).toEqual({ type: 'system.intent.halt.v1', about: null });
     expect(system.resolveAlias('system.resume.intent')).toEqual({ type: 'system.intent.resume.v1', about: null });
     const peers = ['OFFER', 'NEED', 'REQUEST', 'STATE_DELTA', 'HANDOFF'];
@@ -294,7 +294,7 @@ describe('the messages of the catalogue', () => {
         expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
   });
 
-  it('halt and resume are signed by whoever means them, and resuming takes an approval', () => {
+  it("halt and resume need their author's signature, and resume needs an approval", () => {
     const scope = { kind: 'global', target: '' } as const;
     accepted(system.HaltIntent, {
       halt_id: 'h1',
@@ -340,7 +340,7 @@ describe('the AsyncAPI document', () => {
     );
   });
 
-  it('has no reference that leads nowhere, and only names that references may hold', () => {
+  it('has no dangling references or invalid component names', () => {
     const references: string[] = [];
     const visit = (value: unknown): void => {
       if (typeof value !== 'object' || value === null) return;
@@ -360,7 +360,7 @@ describe('the AsyncAPI document', () => {
       for (const name of Object.keys(group as object)) expect(name).toMatch(/^[a-zA-Z0-9._-]+$/);
   });
 
-  it('is the same text every time', () => {
+  it('is deterministic', () => {
     expect(JSON.stringify(buildAsyncApi(catalogue(), info))).toBe(JSON.stringify(document));
   });
 });

@@ -130,15 +130,15 @@ describe('the legacy trading profile', () => {
   );
 });
 
-describe('what version 1 could not say and version 2 can', () => {
-  it('1: there is one payload', () => {
+describe('what version 2 adds to version 1', () => {
+  it('1: a message has a single payload', () => {
     for (const [contract] of PAIRS)
       expect(catalogue().get(contract.type.replace('.v1', '.v2'))).toSatisfy(
         (v2: Contract) => !fields(v2).some((name) => /payload|envelope/.test(name)),
       );
   });
 
-  it('2: a message names its key, its session and place in it, its audience and the schema it was made by', () => {
+  it('2: a message names its key, session, sequence number, audience and schema', () => {
     const id = '0'.repeat(32) as Parameters<typeof makeEnvelope>[2]['id'];
     const spoken = { id, source: 'agent:desk/order', time: 1, subject: 'XAUUSD', audience: 'agent:desk/execution' };
     const message = makeEnvelope(trading.RouteIntent, routed(), { ...spoken, keyId: 'k1', session: 's1', sequence: 7 });
@@ -156,7 +156,7 @@ describe('what version 1 could not say and version 2 can', () => {
     }
   });
 
-  it('3: an order shows which decision under which policies approved it, or it is refused', () => {
+  it('3: an order must name the decision and policies that approved it', () => {
     const { approval: _, ...bare } = routed();
     expect([trading.RouteIntent.risk, trading.RouteIntent.check(routed()), trading.RouteIntent.check(bare)]).toEqual([
       'gated',
@@ -166,7 +166,7 @@ describe('what version 1 could not say and version 2 can', () => {
     expect(trading.RouteIntent.check({ ...bare, approval: { ...approval, policy_hash: 'a' } })).toBe(false);
   });
 
-  it('4: risk says what it trimmed: intent, before, after, reason, and the limit that was strictest', () => {
+  it('4: a risk adjustment reports the intent, both amounts, the reason and the strictest limit', () => {
     const trim = {
       allocation_id: KEY,
       symbol: 'XAUUSD',
@@ -188,7 +188,7 @@ describe('what version 1 could not say and version 2 can', () => {
     expect(trading.RiskContextState.check({ ...context, trims: [unexplained] })).toBe(false);
   });
 
-  it('5: ticks and bars have contracts of their own, so that a signal is not asked for its score', () => {
+  it("5: ticks and bars have their own contracts, without a signal's score", () => {
     const tick = {
       tick_id: 't1',
       symbol: 'BTC/USDT',
@@ -235,7 +235,7 @@ describe('what version 1 could not say and version 2 can', () => {
       expect(trading.RouteIntent.check({ ...routed(), symbol })).toBe(false);
   });
 
-  it('8: one deed has one key, made of sender, type and its business key', () => {
+  it('8: the idempotency key consists of sender, type and business key', () => {
     const key = (source: string, data: trading.Route): string => {
       const spoken = { id: '1'.repeat(32) as Id, source, time: 0, subject: '', audience: 'agent:desk/venue' };
       return messageIdentityKey(trading.RouteIntent, makeEnvelope(trading.RouteIntent, data, spoken));
@@ -252,7 +252,7 @@ describe('what version 1 could not say and version 2 can', () => {
     }
   });
 
-  it('9: no amount is a float: version 2 knows decimal text and whole numbers only', () => {
+  it('9: amounts are decimal strings or integers, never floats', () => {
     const types = (schema: unknown): unknown[] =>
       typeof schema !== 'object' || schema === null
         ? []

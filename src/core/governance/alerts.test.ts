@@ -6,13 +6,13 @@ import { ALERT_RULES, AlertWatch, prometheusRules } from './alerts.ts';
 const slo = { metric: 'skein_host_durable_slo_ms', labels: '{contract="a"}', value: 10 };
 const p95 = (value: number) => [{ metric: 'skein_host_durable_p95_ms', labels: '{contract="a"}', value }, slo];
 
-it('a promise is missed when p95 is over it in three intervals, and is kept again with the first one under it', () => {
+it('fires when p95 exceeds its target for three intervals, and resolves at the first one below it', () => {
   const watch = new AlertWatch();
   const said = [12, 15, 8, 11, 12, 13, 14, 9].map((value) => watch.evaluate(p95(value)).map(({ state }) => state));
   expect(said).toEqual([[], [], [], [], [], ['firing'], [], ['resolved']]);
 });
 
-it('what only grows is judged by how much it grew', () => {
+it('evaluates a counter by its increase', () => {
   const watch = new AlertWatch();
   const letters = (value: number) => watch.evaluate([{ metric: 'skein_host_dead_letters_total', labels: '', value }]);
   expect(letters(3)).toEqual([]);
@@ -22,14 +22,14 @@ it('what only grows is judged by how much it grew', () => {
   expect(letters(9)).toMatchObject([{ state: 'resolved' }]);
 });
 
-it('ends when nothing is measured any more', () => {
+it('resolves an alert when its metric is no longer reported', () => {
   const watch = new AlertWatch();
   for (let i = 0; i < 3; i++) watch.evaluate(p95(2_000));
   expect(watch.evaluate([])).toMatchObject([{ rule: 'message-slo-missed', state: 'resolved' }]);
   expect(watch.evaluate([])).toEqual([]);
 });
 
-it('every rule has its part of the runbook and its twin for Prometheus', () => {
+it('every rule has a runbook section and an equivalent Prometheus rule', () => {
   const runbook = readFileSync(new URL('../../../docs/reference/alerts.md', import.meta.url), 'utf8');
   for (const { name } of ALERT_RULES) expect(runbook).toContain(`## ${name}\n`);
   const { groups } = parse(prometheusRules()) as { groups: { rules: { alert: string; expr: string }[] }[] };

@@ -40,7 +40,7 @@ const check = (links: readonly CapabilityLink[], now = 0): string => {
 };
 
 describe('a capability', () => {
-  it('is what all links of its chain allow together', () => {
+  it('grants the intersection of all links in its delegation chain', () => {
     const result = verifyCapability(chain, [authority.key], 0, primitives);
     if (!result.ok) throw new Error(result.problem);
     const deed = { action: 'order.route', resource: 'venue:lmax', at: 0, fields: new Map([['size', 10_000n]]) };
@@ -61,7 +61,7 @@ describe('a capability', () => {
     ]);
   });
 
-  it('cannot be widened, passed on by anybody else, cut, changed or used after its time', () => {
+  it('cannot be widened, delegated by a non-holder, truncated, altered or used after expiry', () => {
     const further = (over: Partial<CapabilityTerms>): string =>
       check(delegate(chain.slice(0, 1), { ...narrow, ...over }, fleet.sign));
     expect(check(chain)).toBe('ok');

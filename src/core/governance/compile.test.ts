@@ -35,12 +35,12 @@ function refusal(json: unknown): string {
   return compiled.ok ? 'compiled' : compiled.problems[0]!.problem;
 }
 
-describe('a decision', () => {
-  it('is a denial where no policy says anything', () => {
+describe('a policy decision', () => {
+  it('denies when no policy matches', () => {
     expect(ask({})).toEqual({ decision: 'deny', cedar: 'deny', reasons: [], errors: [], held: [] });
   });
 
-  it('is a denial where a forbid fails, although Cedar skips it and allows', () => {
+  it('denies when a forbid policy fails to evaluate, although Cedar would skip it', () => {
     const { decision, cedar, reasons, errors } = ask({
       open: policy(null),
       guard: policy(context('missing'), { effect: 'forbid' }),
@@ -49,12 +49,12 @@ describe('a decision', () => {
     expect(errors).toEqual([{ policy: 'guard', message: 'the record has no attribute "missing"' }]);
   });
 
-  it('names the forbids that hold and keeps the permits they outweigh', () => {
+  it('lists the matching forbid policies and the permits that they override', () => {
     const { decision, reasons, held } = ask({ open: policy(null), guard: policy(value(true), { effect: 'forbid' }) });
     expect([decision, reasons, held]).toEqual(['deny', ['guard'], ['open', 'guard']]);
   });
 
-  it('takes `action ==` for that action alone and `action in` for those below it as well', () => {
+  it('matches one action with `action ==`, and also its descendants with `action in`', () => {
     const is = policy(null, { action: { op: '==', entity: act('any') } });
     const within = policy(null, { action: { op: 'in', entities: [act('any')] } });
     expect([ask({ is }).decision, ask({ within }).decision, ask({ is }, {}, 'any').decision]).toEqual(['deny', 'allow', 'allow']);
@@ -71,7 +71,7 @@ describe('a decision', () => {
     expect(ask({ even }).decision).toBe('allow');
   });
 
-  it('compares what has a prototype by its own attributes only', () => {
+  it('compares objects by their own properties, ignoring inherited ones', () => {
     const has = (attr: string): Json => policy({ has: { left: { Var: 'context' }, attr } });
     expect(ask({ a: has('toString'), b: has('__proto__'), c: has('constructor') }).held).toEqual([]);
   });
@@ -94,13 +94,13 @@ describe('the compiler', () => {
     expect(refusal({ ...policy(null), extra: 1 })).toBe('unknown policy field "extra"');
   });
 
-  it('refuses what is nested beyond its bound instead of overflowing a stack', () => {
+  it('rejects excessive nesting instead of overflowing the stack', () => {
     let body: Json = value(true);
     for (let i = 0; i < 1_000; i++) body = { '!': { arg: body } };
     expect(refusal(policy(body))).toContain('nested deeper');
   });
 
-  it('holds no text of a policy in the source that it generates', () => {
+  it('puts no policy text into the generated code', () => {
     const evil = '"); process.exit(1); ("';
     const compiled = compilePolicies([
       { id: evil, json: policy({ '==': { left: { '.': { left: { Var: 'context' }, attr: evil } }, right: value(evil) } }) },
@@ -121,7 +121,7 @@ describe('the compiler', () => {
 });
 
 describe('entities', () => {
-  it('are refused in a circle and where one is there twice with other attributes', () => {
+  it('are rejected for a cycle or a duplicate with different attributes', () => {
     const circle = readEntities([
       { uid: { type: 'U', id: 'a' }, parents: [{ type: 'U', id: 'b' }] },
       { uid: { type: 'U', id: 'b' }, parents: [{ type: 'U', id: 'a' }] },

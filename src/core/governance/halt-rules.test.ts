@@ -6,8 +6,8 @@ const command = (name = 'work.intent.run.v1', by = 'ann') => ({ kind: 'command',
 const breach = (source: string, name = 'drawdown', scope: string | null = null) =>
   ({ kind: 'breach', breach: name, scope, source, detail: 'x' }) as const;
 
-describe('what calls for a halt', () => {
-  it('is what people do not say, and not what they say as often as they do', () => {
+describe('automatic halt rules', () => {
+  it('freeze on an unusual command or command rate, but not on normal use', () => {
     const watch = new HaltWatchdog();
     expect(watch.observe(command('order.intent.route.v1'), 0)).toMatchObject({ level: 'FROZEN', rule: 'unusual-command' });
     for (let n = 0; n < 3600; n++) expect(watch.observe(command(), n * 1100)).toBe(null);
@@ -17,7 +17,7 @@ describe('what calls for a halt', () => {
     expect(answers.at(-1)).toMatchObject({ level: 'FROZEN', rule: 'command-rate' });
   });
 
-  it('is never one source alone, nor reports that are older than a minute, unless the breach can only be wrong', () => {
+  it('need breach reports from two sources within a minute, unless the breach is unambiguous', () => {
     const report = fc.record({ source: fc.constantFrom('a', 'b', 'c'), after: fc.integer({ min: 0, max: 40_000 }) });
     fc.assert(
       fc.property(fc.array(report, { maxLength: 20 }), (reports) => {

@@ -79,7 +79,7 @@ it('a message with its data as text is the same canonical JSON as the message', 
   );
 });
 
-it('effects that a room kept beyond their input are refused, not given to another one', () => {
+it('rejects effects that an actor emits after its input was handled', () => {
   const collector = new Collector('desk', 1, () => '0'.repeat(32) as Id);
   const effects = collector.begin(new Batch(), null, 0, false);
   collector.end();
@@ -87,7 +87,7 @@ it('effects that a room kept beyond their input are refused, not given to anothe
   expect(() => effects.timer('a', 1)).toThrow('after the handler returned');
 });
 
-it('a batch keeps the last write of each record, at the place of its first', () => {
+it('a batch keeps the last write of each record, in the order of first writes', () => {
   const name = fc.constantFrom('a', 'b', 'c');
   fc.assert(
     fc.property(fc.array(fc.tuple(name, name, name, fc.option(fc.string())), { maxLength: 40 }), (all) => {

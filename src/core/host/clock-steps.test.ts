@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { ClockSteps } from './clock-steps.ts';
 
-describe('a host that looks at its clock', () => {
+describe('clock step detection', () => {
   const measure = (steps: ClockSteps, now: number, monotonic: number): number => steps.measure(now, monotonic);
 
-  it('sees by how much it was set, once', () => {
+  it('reports the size of a step once', () => {
     const steps = new ClockSteps();
     expect(measure(steps, 1_000_000, 5)).toBe(0);
     expect(measure(steps, 1_000_250, 105)).toBe(150);
@@ -12,7 +12,7 @@ describe('a host that looks at its clock', () => {
     expect(measure(steps, 1_000_300, 305)).toBe(-150);
   });
 
-  it('takes no steering for a step, however long it lasts', () => {
+  it('does not mistake gradual slewing for a step', () => {
     const steps = new ClockSteps();
     measure(steps, 1_000_000, 0);
     expect(measure(steps, 1_000_000 + 3_600_000 - 1800, 3_600_000)).toBe(0);

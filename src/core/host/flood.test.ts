@@ -11,7 +11,7 @@ const second = (guard: FloodGuard, at: number, count: number): number[] => {
   return passed;
 };
 
-it('over ten times the usual rate bulk goes first, control never', () => {
+it('sheds bulk messages first above ten times the usual rate, and never control messages', () => {
   const guard = new FloodGuard({ times: 10, messagesMin: 100 });
   for (let at = 1; at <= 300; at++) expect(second(guard, at, 40)).toEqual([10, 10, 10, 10]);
   const [control, urgent, normal, bulk] = second(guard, 301, 40_000);
@@ -19,7 +19,7 @@ it('over ten times the usual rate bulk goes first, control never', () => {
   expect([urgent, normal, bulk].map((passed) => Math.round(passed! / 10) * 10)).toEqual([400, 200, 100]);
 });
 
-it('a flood that goes on does not become usual within a minute', () => {
+it('a sustained flood does not become the baseline rate within a minute', () => {
   const guard = new FloodGuard({ times: 10, messagesMin: 100 });
   for (let at = 1; at <= 300; at++) second(guard, at, 20);
   let bulk = 0;

@@ -5,7 +5,7 @@ import { HaltRecords } from './halt-records.ts';
 
 const [NOW, LATER] = [0 as MonotonicMillis, 1000 as MonotonicMillis];
 
-function word(epoch: number, scope: string, state: HaltRecord['state']): HaltRecord {
+function haltRecord(epoch: number, scope: string, state: HaltRecord['state']): HaltRecord {
   return { scope, epoch, state, by: 'operator', reason: 'drill', at: 0 };
 }
 
@@ -21,23 +21,23 @@ describe('the halt record of one host', () => {
       return records.state(['global', 'host/a']);
     };
     for (const scope of ['global', 'host/a']) {
-      const first = word(1, 'global', severe);
-      const last = word(2, scope, severe);
-      expect(stateAfter(first, word(2, scope, mild))).toEqual({ state: severe, record: first });
-      expect(stateAfter(word(1, 'global', mild), last)).toEqual({ state: severe, record: last });
+      const first = haltRecord(1, 'global', severe);
+      const last = haltRecord(2, scope, severe);
+      expect(stateAfter(first, haltRecord(2, scope, mild))).toEqual({ state: severe, record: first });
+      expect(stateAfter(haltRecord(1, 'global', mild), last)).toEqual({ state: severe, record: last });
       expect(stateAfter(first, last).record).toEqual(first);
     }
   });
 
-  it('does not take a later word of one scope for knowledge of an earlier one of another that it missed', () => {
+  it('a later halt record for one scope does not hide a missed record for another', () => {
     const records = new HaltRecords();
     records.complete();
-    records.merge(word(1, 'global', 'RUNNING'));
-    records.merge(word(3, 'host/a', 'RUNNING')); // the second, which halted everything, was lost on the way
+    records.merge(haltRecord(1, 'global', 'RUNNING'));
+    records.merge(haltRecord(3, 'host/a', 'RUNNING')); // the second, which halted everything, was lost on the way
     expect(records.refusal(['global', 'host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toMatchObject({
       reason: 'halted',
     });
-    records.merge(word(2, 'global', 'HALTED'));
+    records.merge(haltRecord(2, 'global', 'HALTED'));
     records.complete();
     expect(records.epoch).toBe(3);
     expect(records.refusal(['host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toBeNull();

@@ -21,7 +21,7 @@ import { Host } from './host.ts';
 
 const Order = defineContract('test.intent.order.v1', Type.Object({ what: Type.String() }));
 
-type React = (input: ActorInput, out: Effects, count: number, context: Context) => unknown;
+type InputHandler = (input: ActorInput, out: Effects, count: number, context: Context) => unknown;
 
 /** A room that writes down what it hears, in a record and in a list that survives reloads. */
 class Diary implements Actor {
@@ -30,9 +30,9 @@ class Diary implements Actor {
   readonly contracts = [Order];
   count = 0;
   readonly #heard: string[];
-  readonly #react: React;
+  readonly #react: InputHandler;
 
-  constructor(heard: string[], react: React) {
+  constructor(heard: string[], react: InputHandler) {
     this.#heard = heard;
     this.#react = react;
   }
@@ -60,7 +60,7 @@ class Diary implements Actor {
 }
 
 /** The world of one host, every step of it moved by hand. */
-class Bench {
+class HostFixture {
   readonly heard: string[] = [];
   readonly left: string[] = [];
   readonly started: { request: ActivityRequest; done: (outcome: ActivityOutcome) => void }[] = [];
@@ -76,7 +76,7 @@ class Bench {
   /** Where it is a list, the store opens when the test says so. */
   opening: ((error: StoreError | null) => void)[] | null = null;
   wake: () => void = () => {};
-  react: React = () => {};
+  react: InputHandler = () => {};
   permit: (request: ActivityRequest) => Refusal | null = () => null;
   host = this.makeHost();
   #serial = 0;
@@ -189,9 +189,9 @@ class Bench {
   }
 }
 
-let bench: Bench;
+let bench: HostFixture;
 beforeEach(() => {
-  bench = new Bench();
+  bench = new HostFixture();
   bench.host.open((error) => expect(error).toBe(null));
   bench.settle();
 });
@@ -200,7 +200,7 @@ const start = (out: Effects, kind: 'once' | 'idempotent', fence = 1): void =>
   out.perform('job', { name: 'work', kind, payload: {}, fence, attempt: 1, deadline: null });
 
 describe('a host', () => {
-  it('acknowledges every message, also when their sender listens with one function', () => {
+  it('acknowledges every message, also when they share one callback', () => {
     const told: (Refusal | null)[] = [];
     const listen = (refusal: Refusal | null): void => void told.push(refusal);
     for (const what of ['one', 'two', 'three']) bench.host.deliver(bench.order(what), listen);
@@ -208,7 +208,7 @@ describe('a host', () => {
     expect(told).toEqual([null, null, null]);
   });
 
-  it('lets nothing leave before the commit it depends on is durable', () => {
+  it('releases no output before the commit that it depends on is durable', () => {
     bench.react = (_input, out) => {
       out.send({ contract: defineContract('test.event.done.v1', Type.Object({})), data: {}, audience: 'other', subject: 'done' });
       start(out, 'once');
@@ -223,7 +223,7 @@ describe('a host', () => {
     expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([['committed 1', 'sent done'], 1, true, [1]]);
   });
 
-  it('says once in its ledger that a key was admitted, whoever tells it again, also after a reload', () => {
+  it('records the admission of a key in the ledger once, despite repeats and reloads', () => {
     const fact = { record: '01ab' };
     const told = (): readonly string[] => bench.entries.filter((entry) => entry.startsWith('membership'));
     for (let times = 0; times < 2; times++) bench.host.learnKey(fact);
@@ -250,7 +250,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['one', 'job done']);
   });
 
-  it('refuses what it cannot take, each with its reason', () => {
+  it('gives a reason for each message that it refuses', () => {
     const reason = (envelope: Envelope): string => {
       const delivered = bench.host.deliver(envelope);
       return delivered.ok ? 'taken' : delivered.refusal.reason;
@@ -263,7 +263,7 @@ describe('a host', () => {
     expect(reason(bench.order('a', { time: bench.now + 2001 }))).toBe('invalid');
   });
 
-  it('does the same deed once, also after a restart', () => {
+  it('deduplicates by idempotency key, also after a restart', () => {
     bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }));
     bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }));
     bench.settle();
@@ -277,7 +277,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['pay']);
   });
 
-  it('calls a message a duplicate only when the first one is durable: a sender forgets it then', () => {
+  it('reports a duplicate only once the original message is durable', () => {
     const heard: (Refusal | null)[] = [];
     const pay = bench.order('pay', { idempotencyKey: 'invoice-7' });
     bench.host.deliver(pay);
@@ -291,7 +291,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['pay']);
   });
 
-  it('does not run again after a crash what was cancelled before it', () => {
+  it('does not rerun a cancelled activity after a crash', () => {
     bench.react = (input, out) => {
       if (input.kind !== 'message') return;
       if ((input.envelope.data as { what: string }).what === 'stop') out.cancel('again');
@@ -308,7 +308,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['go', 'stop', 'again cancelled']);
   });
 
-  it('re-runs an idempotent activity after a crash and tells the room that a once activity is unknown', () => {
+  it('after a crash, reruns an idempotent activity and reports an at-most-once activity as unknown', () => {
     bench.react = (input, out) => {
       if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'go') return;
       start(out, 'once');
@@ -344,7 +344,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['first', 'second', 'job done']);
   });
 
-  it('asks for a permit at the one exit, and the refusal is the outcome', () => {
+  it('checks the policy before an activity starts, and returns a denial as its outcome', () => {
     bench.permit = () => ({ reason: 'halted', detail: 'halt 3' });
     bench.react = (input, out) => input.kind === 'message' && start(out, 'once');
     bench.host.deliver(bench.order('go'));
@@ -353,7 +353,7 @@ describe('a host', () => {
     expect(bench.heard).toEqual(['go', 'job refused']);
   });
 
-  it('starts over from its records when a commit fails, and says so to who waits', () => {
+  it('reloads its records when a commit fails, and notifies waiting callers', () => {
     let refusal: Refusal | null = null;
     bench.host.deliver(bench.order('lost'), (why) => (refusal = why));
     bench.turn();
@@ -364,7 +364,7 @@ describe('a host', () => {
     expect(bench.ask()).toEqual([0]);
   });
 
-  it('gives up an input that makes its room fail twice, keeps it as evidence, and goes on', () => {
+  it('dead-letters an input that makes its actor fail twice, and continues', () => {
     bench.react = (input) => {
       if (input.kind === 'message' && (input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
     };
@@ -382,7 +382,7 @@ describe('a host', () => {
     expect(bench.failed).toEqual([]);
   });
 
-  it('gives up an input whose effects can never be committed, and goes on', () => {
+  it('gives up on an input whose effects can never be committed, and continues', () => {
     bench.react = (input, out) => {
       if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') return;
       out.perform('job', { name: 'work', kind: 'once', payload: { share: Number.NaN }, fence: 1, attempt: 1, deadline: null });
@@ -401,7 +401,7 @@ describe('a host', () => {
   });
 
   it.each(['in the discarded turn', 'later'])(
-    'keeps an unrelated activity, which ends %s, when a message makes its room fail',
+    'keeps an unrelated activity, which ends %s, when a message makes its actor fail',
     (when) => {
       bench.react = (input, out) => {
         if (input.kind !== 'message') return;
@@ -438,7 +438,7 @@ describe('a host', () => {
     expect([open.size, bench.failed, bench.started]).toEqual([0, [], []]);
   });
 
-  it('turns an outcome that makes its room fail twice into a refusal as corrupt', () => {
+  it('turns an outcome that makes its actor fail twice into a refusal as corrupt', () => {
     bench.react = (input, out) => {
       if (input.kind === 'message') start(out, 'idempotent');
       if (input.kind === 'activity' && input.outcome.status === 'done') throw new Error('cannot');
@@ -476,13 +476,13 @@ describe('a host', () => {
   });
 });
 
-describe('a host that reloads', () => {
+describe('a reloading host', () => {
   beforeEach(() => {
     bench.opening = [];
     bench.host.deliver(bench.order('lost'));
   });
 
-  it('answers what it was asked before and meanwhile, from what is durable', () => {
+  it('answers pending and new queries from durable state', () => {
     bench.turn();
     const before = bench.ask();
     bench.fail();
@@ -495,7 +495,7 @@ describe('a host that reloads', () => {
   it.each([
     ['failed', () => bench.opening![0]!(new StoreError('failed', 'the disk is gone'))],
     ['closed', () => bench.host.close(() => {})],
-  ])('lets nobody wait for an answer once it is %s', (phase, end) => {
+  ])('leaves no query pending once it is %s', (phase, end) => {
     bench.turn();
     const before = bench.ask();
     bench.fail();
@@ -504,7 +504,7 @@ describe('a host that reloads', () => {
     expect([before, bench.ask()]).toMatchObject([[error], [error]]);
   });
 
-  it('has in its ledger the keys that it heard of before and meanwhile', () => {
+  it('records keys admitted before and during the reload in its ledger', () => {
     bench.host.learnKey({ record: '01' });
     bench.turn();
     bench.fail();
@@ -526,7 +526,7 @@ describe('an activity whose intent is not durable yet', () => {
     expect(bench.started).toEqual([]);
   });
 
-  it('does not start when its room has cancelled it, which hears so', () => {
+  it('does not start once cancelled, and its actor is notified', () => {
     bench.react = (_input, out, count) => (count === 1 ? start(out, 'once') : out.cancel('job'));
     for (const what of ['go', 'stop']) {
       bench.host.deliver(bench.order(what));
@@ -536,7 +536,7 @@ describe('an activity whose intent is not durable yet', () => {
     expect([bench.started, bench.heard]).toEqual([[], ['go', 'stop', 'job cancelled']]);
   });
 
-  it.each([0, 1])('is refused only where it is itself beyond the limit: %i beyond it', (beyond) => {
+  it.each([0, 1])('is refused only if it exceeds the activity limit: %i over the limit', (beyond) => {
     bench.react = (input, out) => {
       for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++)
         out.perform(`${n}`, { name: 'work', kind: 'pure', payload: {}, fence: 1, attempt: 1, deadline: null });
@@ -560,17 +560,17 @@ describe('a timer', () => {
     bench.pass(afterMs);
   };
 
-  it('comes back under its whole key', () => {
+  it('fires with its full key', () => {
     fire(1, 'well', 'a\u0000b');
     expect(bench.heard).toEqual(['arm', 'a\u0000b']);
   });
 
-  it('is not given up for two failures with a long good time between them', () => {
+  it('is not dead-lettered for two failures that are far apart', () => {
     for (const how of ['throws', 'well', 'throws', 'well'] as const) fire(3_600_000, how);
     expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
   });
 
-  it('is given up when it fails every other time, at once', () => {
+  it('is dead-lettered for two failures close together, despite a success between them', () => {
     for (const how of ['throws', 'well', 'throws'] as const) fire(1, how);
     expect(letters()).toEqual(['host/dead/timer/diary/tick']);
   });
@@ -583,7 +583,7 @@ describe('a timer', () => {
     expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
   });
 
-  it('that is always due keeps no control message from its room', () => {
+  it('does not starve control messages when it is always due', () => {
     bench.react = (_input, out) => out.timer('again', bench.heard.includes('stop') ? null : bench.now);
     bench.host.deliver(bench.order('go'));
     bench.turn();

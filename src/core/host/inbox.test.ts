@@ -3,7 +3,7 @@ import { Inbox, INBOX_MAX, INBOX_RESERVE } from './inbox.ts';
 
 const nobody = (): boolean => false;
 
-it('hands out the urgent first, then in turn among the rooms, each in its own order', () => {
+it('dequeues by priority, then round-robin across actors, in order within each actor', () => {
   const inbox = new Inbox<string>();
   for (const n of [1, 2, 3]) inbox.push('a', `a${n}`, 1);
   for (const n of [1, 2]) inbox.push('b', `b${n}`, 1);
@@ -12,7 +12,7 @@ it('hands out the urgent first, then in turn among the rooms, each in its own or
   expect(order).toEqual(['b0', 'a1', 'b1', 'a2', 'b2', 'a3', undefined]);
 });
 
-it('keeps the bulk of a held room, hands out its control lane, and forgets nothing', () => {
+it('holds back bulk messages for a paused actor, but delivers its control messages', () => {
   const inbox = new Inbox<string>();
   inbox.push('a', 'bulk', 3);
   inbox.push('a', 'control', 0);
@@ -22,7 +22,7 @@ it('keeps the bulk of a held room, hands out its control lane, and forgets nothi
   expect([inbox.size, inbox.shift(nobody)]).toEqual([1, 'bulk']);
 });
 
-it('takes bulk up to its bound over all rooms, and control beyond it', () => {
+it('bounds bulk messages across all actors, and accepts control messages beyond the bound', () => {
   const inbox = new Inbox<number>();
   let taken = 0;
   for (let n = 0; n < INBOX_MAX; n++) taken += inbox.push(n % 2 === 0 ? 'a' : 'b', n, 3) ? 1 : 0;

@@ -8,10 +8,10 @@ import { replay, actorRandom } from './replay.ts';
 const HOST = '0123456789ab';
 const id = (n: number): Id => `${HOST}00000001${n.toString(16).padStart(12, '0')}` as Id;
 
-type Does = (input: ActorInput, context: Context, out: Effects) => void;
+type InputHandler = (input: ActorInput, context: Context, out: Effects) => void;
 
 /** A room that counts, draws, audits and starts something; `does` takes its place. */
-function actor(does: Does = counts): () => Actor {
+function actor(does: InputHandler = counts): () => Actor {
   return () => ({
     name: 'counter',
     recordVersion: 1,
@@ -24,7 +24,7 @@ function actor(does: Does = counts): () => Actor {
 
 const Counted = defineContract('test.event.counted.v1', Type.Object({ key: Type.String() }));
 
-const counts: Does = (input, context, out) => {
+const counts: InputHandler = (input, context, out) => {
   const key = input.kind === 'timer' ? input.key : '';
   out.put('count', key, { at: context.now, drawn: context.random.below(1000), id: context.nextId() });
   out.audit({ kind: 'decision', body: { key } });
@@ -89,18 +89,18 @@ function entry(index: number, commit: number, of: Id, time: number, body: Json):
   return { index, header, body: bytes, bodyHash: sha256(bytes), leaf: sha256(header), nodes: new Uint8Array(0) };
 }
 
-const replayed = (does?: Does, over: Partial<JournaledIncarnation> = {}) => {
+const replayed = (does?: InputHandler, over: Partial<JournaledIncarnation> = {}) => {
   const { life, entries } = written();
   return replay({ rooms: [actor(does)], seed: 'seed', host: HOST, life: { ...life, ...over }, entries });
 };
 
-describe('a replay of one life', () => {
-  it('is the same with the time, the ids and the random numbers of then', () => {
+describe('replaying one incarnation', () => {
+  it('matches when given the recorded times, ids and random numbers', () => {
     expect(replayed()).toEqual({ kind: 'same', commits: 2, inputs: 2, entries: 2 });
   });
 
-  it('is the same where a message was taken back before it was written', () => {
-    const hesitates: Does = (input, context, out) => {
+  it('matches when a message was revoked before its commit', () => {
+    const hesitates: InputHandler = (input, context, out) => {
       const send: Effects['send'] = (draft) => {
         out.send({ ...draft, subject: 'unsure', idempotencyKey: 'unsure' });
         out.send({ ...draft, revokes: 'unsure' });
@@ -110,7 +110,7 @@ describe('a replay of one life', () => {
     expect(replayed(hesitates)).toMatchObject({ kind: 'same' });
   });
 
-  it.each<[string, Does, string, string]>([
+  it.each<[string, InputHandler, string, string]>([
     [
       'a record',
       (input, context, out) => counts(input, { ...context, now: context.now + 1 }, out),
@@ -127,7 +127,7 @@ describe('a replay of one life', () => {
       '"drawn"',
     ],
     [
-      'an id too many',
+      'an extra id',
       (input, context, out) => {
         context.nextId();
         counts(input, context, out);
@@ -148,7 +148,7 @@ describe('a replay of one life', () => {
       'not sent',
     ],
     [
-      'a message more',
+      'an extra message',
       (input, context, out) => {
         counts(input, context, out);
         counts(input, context, { ...out, put: () => {}, audit: () => {}, perform: () => {} });
@@ -157,7 +157,7 @@ describe('a replay of one life', () => {
       '"key":"a"',
     ],
     [
-      'a message to somebody else',
+      'a message to another recipient',
       (input, context, out) => counts(input, context, { ...out, send: (draft) => out.send({ ...draft, audience: 'third' }) }),
       'message test.event.counted.v1 of counter',
       'to third with subject a',
@@ -169,7 +169,7 @@ describe('a replay of one life', () => {
       'no entry',
     ],
     [
-      'an entry more',
+      'an extra ledger entry',
       (input, context, out) => {
         counts(input, context, out);
         out.audit({ kind: 'cost', body: {} });
@@ -178,14 +178,14 @@ describe('a replay of one life', () => {
       'cost',
     ],
     [
-      'a room that throws',
+      'an actor that throws',
       () => {
         throw new Error('not today');
       },
       'input timer a of counter',
       'not today',
     ],
-  ])('names %s that differs, at the entry of its commit', (_what, does, what, actual) => {
+  ])('reports a divergence in %s at the ledger entry of its commit', (_what, does, what, actual) => {
     const first = replayed(does);
     expect(first).toMatchObject({ kind: 'diverged', divergence: { entry: 0, commit: 1, what } });
     expect(first.kind === 'diverged' && first.divergence.actual).toContain(actual);
@@ -202,7 +202,7 @@ describe('a replay of one life', () => {
     ['{"name', 'JSON'],
     ['{"fence":1e999}', 'Infinity'],
     ['null', 'null'],
-  ])('names the commit of which the journal has no record any more: %s', (value, why) => {
+  ])('names a commit that is missing from the journal: %s', (value, why) => {
     const { commits } = written().life;
     const changed = commits.map((commit) => ({
       ...commit,
@@ -213,14 +213,14 @@ describe('a replay of one life', () => {
     expect(found.kind === 'diverged' && found.divergence.actual).toContain(why);
   });
 
-  it('refuses where inputs are missing, and says which', () => {
+  it('refuses to replay with missing inputs, and names them', () => {
     expect(replayed(counts, { gaps: ['commits 3 to 4 are missing'] })).toEqual({
       kind: 'refused',
       gaps: ['commits 3 to 4 are missing'],
     });
   });
 
-  it('says that a room of then is unknown to this build', () => {
+  it('reports a recorded actor that this build does not know', () => {
     const { life, entries } = written();
     expect(replay({ rooms: [], seed: 'seed', host: HOST, life, entries })).toMatchObject({
       divergence: { expected: 'an actor named counter', actual: 'no such actor in this build' },

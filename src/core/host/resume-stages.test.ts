@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { stageConcurrency, ResumeStage } from './resume-stages.ts';
 
-describe('a stage of a resume', () => {
-  it('is over when as many as it has places ended well', () => {
+describe('a stage of a gradual resume', () => {
+  it('advances after as many successes as its concurrency limit', () => {
     const stage = new ResumeStage({ places: 3, p95MsMax: null });
     expect([1, 2, 3].map(() => stage.ended(true, 10))).toEqual(['stay', 'stay', 'next']);
   });
@@ -14,12 +14,12 @@ describe('a stage of a resume', () => {
     expect(large.ended(false, 10)).toBe('halt');
   });
 
-  it('halts again when what ended was too slow', () => {
+  it('halts again when latency exceeds its limit', () => {
     const stage = new ResumeStage({ places: 2, p95MsMax: 100 });
     expect([stage.ended(true, 50), stage.ended(true, 101)]).toEqual(['stay', 'halt']);
   });
 
-  it('lets one go at least', () => {
+  it('has a concurrency of at least one', () => {
     expect([stageConcurrency(10, 4), stageConcurrency(10, 100), stageConcurrency(50, 5), stageConcurrency(100, 7)]).toEqual([
       1, 10, 2, 7,
     ]);

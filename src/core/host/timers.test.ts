@@ -32,7 +32,7 @@ it('forgets a disarmed timer', () => {
   expect(timers.next()).toBe(null);
 });
 
-it('keeps nothing of deadlines that were moved, however far away they were', () => {
+it('retains no stale entries for rescheduled timers', () => {
   const timers = new Timers();
   for (let n = 0; n < 10; n++) timers.arm(`near ${n}`, 10 - n);
   for (let n = 0; n < 100_000; n++) timers.arm('idle', 86_400_000 + n);

@@ -5,19 +5,19 @@ import { base64, concat, equalBytes, fromBase64, fromHex, fromUtf8, hex, utf8, u
 const bytes = fc.uint8Array({ maxLength: 64 });
 
 describe('bytes', () => {
-  it('come back from hexadecimal as they were', () => {
+  it('round-trip through hexadecimal', () => {
     fc.assert(fc.property(bytes, (content) => equalBytes(fromHex(hex(content))!, content)));
     expect(hex(new Uint8Array([0, 1, 0xab, 255]))).toBe('0001abff');
   });
 
-  it('are not read from text that is no lower-case hexadecimal', () => {
+  it('are not parsed from anything but lower-case hexadecimal', () => {
     expect(fromHex('abc')).toBeNull();
     expect(fromHex('AB')).toBeNull();
     expect(fromHex('0g')).toBeNull();
     expect(fromHex('')).toEqual(new Uint8Array(0));
   });
 
-  it('come back from base 64 as they were, and from that text alone', () => {
+  it('round-trip through base64, which must be canonical', () => {
     fc.assert(
       fc.property(bytes, fc.nat(), fc.nat(), (content, at, by) => {
         const text = base64(content);
@@ -32,12 +32,12 @@ describe('bytes', () => {
     for (const wrong of ['A', 'AB==', 'AAA=AAAA', '====', 'A===', 'AA=A', 'é€']) expect(fromBase64(wrong), wrong).toBeNull();
   });
 
-  it('come back from UTF-8 text as they were, also after a leading byte order mark', () => {
+  it('round-trip through UTF-8, also with a leading byte order mark', () => {
     fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => fromUtf8(utf8(text)) === text));
     expect(fromUtf8(utf8('\uFEFFhello'))).toBe('\uFEFFhello');
   });
 
-  it('are written where they belong, whole characters only', () => {
+  it('are written into a buffer without splitting a character', () => {
     const into = new Uint8Array(6);
     expect(utf8Into('a€é', into)).toBe(6);
     expect(fromUtf8(into)).toBe('a€é');

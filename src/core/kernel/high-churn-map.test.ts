@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HighChurnMap } from './high-churn-map.ts';
 
-it('holds what a Map holds, in its order, however much comes and goes', () => {
+it("matches a Map's contents and order under heavy insertion and deletion", () => {
   const key = fc.integer({ min: 0, max: 20 });
   const act = fc.oneof(
     { weight: 9, arbitrary: fc.record({ does: fc.constant('set' as const), key }) },

@@ -10,13 +10,13 @@ const hosts = fc.string({
 const incarnations = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
 describe('ids', () => {
-  it('hold the host, the incarnation and a counter from one', () => {
+  it('contain the host, the incarnation and a counter that starts at one', () => {
     const ids = idSource('00000000002a', 7);
     expect(ids.next()).toBe('00000000002a00000007000000000001');
     expect(ids.next()).toBe('00000000002a00000007000000000002');
   });
 
-  it('count on beyond four digits', () => {
+  it('keep counting beyond four digits', () => {
     const ids = idSource('00000000002a', 7);
     for (let n = 1; n < 65_535; n++) ids.next();
     const next = Array.from({ length: 3 }, () => ids.next().slice(20));

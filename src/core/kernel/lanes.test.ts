@@ -4,7 +4,7 @@ import { Lanes, type Priority } from './lanes.ts';
 
 const priority = fc.constantFrom<Priority>(0, 1, 2, 3);
 
-describe('lanes', () => {
+describe('priority lanes', () => {
   it('behave like four bounded queues of which the most urgent is served first', () => {
     const step = fc.oneof({ arbitrary: priority, weight: 3 }, { arbitrary: fc.constant(null), weight: 2 });
     const property = fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 2, max: 12 }), (steps, sizeMax) => {
@@ -26,7 +26,7 @@ describe('lanes', () => {
     fc.assert(property);
   });
 
-  it('keep places for control when bulk work has filled everything else', () => {
+  it('reserve capacity for control messages when bulk work fills the rest', () => {
     const lanes = new Lanes<string>(4, 1);
     while (lanes.push('bulk', 3));
     expect(lanes.size).toBe(3);
@@ -48,7 +48,7 @@ describe('lanes', () => {
     expect(lanes.shift()).toBeUndefined();
   });
 
-  it('give up what nobody wants any more and keep the order of the rest', () => {
+  it('drop unwanted items and keep the order of the rest', () => {
     const lanes = new Lanes<number>(5_000, 0);
     for (let n = 0; n < 3_000; n++) lanes.push(n, (n % 4) as Priority);
     for (let n = 0; n < 500; n++) lanes.shift();
@@ -58,7 +58,7 @@ describe('lanes', () => {
     expect([lanes.peek(), lanes.peek(0), lanes.shift(), lanes.shift()]).toEqual([2004, 2004, 2004, 2012]);
   });
 
-  it('refuse a reserve that leaves no place for work', () => {
+  it('reject a reserve that leaves no capacity for work', () => {
     expect(() => new Lanes(4, 4)).toThrow('cannot keep 4 places');
   });
 });

@@ -20,7 +20,7 @@ test('the exponential agrees with the standard library to the last places', () =
   expect(naturalExp(0)).toBe(1);
 });
 
-test('what has no logarithm is refused', () => {
+test('the logarithm rejects values outside its domain', () => {
   for (const x of [0, -1, Number.NaN, Infinity]) expect(() => naturalLog(x)).toThrow('the logarithm of');
   expect(() => naturalExp(Number.NaN)).toThrow('-700 to 700');
 });

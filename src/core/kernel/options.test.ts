@@ -11,7 +11,7 @@ const RULES = {
 };
 
 describe('checkOptions', () => {
-  it('accepts valid options, and takes undefined for absent', () => {
+  it('accepts valid options, and treats undefined as absent', () => {
     expect(() => checkOptions('open', { name: 'a', order: undefined, other: undefined, slo: { p95: 0.5 } }, RULES)).not.toThrow();
   });
 

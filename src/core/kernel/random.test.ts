@@ -12,12 +12,12 @@ describe('seeded randomness', () => {
     ]);
   });
 
-  it('never changes for a seed, because a seed is how a failure is brought back', () => {
+  it('produces a fixed sequence for a seed, so that failures can be reproduced', () => {
     expect(draws(seededRandom('skein'), 3)).toEqual([3752049465, 824525164, 710580335]);
     expect(draws(seededRandom('skein').stream('agents'), 3)).toEqual([412011947, 82838113, 2436387362]);
   });
 
-  it('gives a stream by its name, whatever was drawn before', () => {
+  it('derives a named stream independently of earlier draws', () => {
     fc.assert(
       fc.property(fc.string(), fc.string(), fc.nat(50), (seed, name, before) => {
         const used = seededRandom(seed);
@@ -37,7 +37,7 @@ describe('seeded randomness', () => {
     expect(draws(seededRandom('s').stream('a').stream('b'), 4)).not.toEqual(draws(seededRandom('s').stream('a/b'), 4));
   });
 
-  it('gives streams with similar names that do not resemble each other', () => {
+  it('gives uncorrelated streams for similar names', () => {
     // 4,000 first draws of streams 0, 1, 2, ... in 16 buckets: chi-square with 15 degrees of freedom stays below 37.7 (p = 0.001).
     const root = seededRandom('fleet');
     const buckets = Array.from({ length: 16 }, () => 0);
@@ -46,7 +46,7 @@ describe('seeded randomness', () => {
     expect(chiSquare).toBeLessThan(37.7);
   });
 
-  it('draws below a bound without leaving it and without favouring the small numbers', () => {
+  it('draws integers below a bound without bias', () => {
     fc.assert(
       fc.property(fc.string(), fc.integer({ min: 1, max: 2 ** 32 }), (seed, bound) => {
         const drawn = seededRandom(seed).below(bound);
@@ -66,7 +66,7 @@ describe('seeded randomness', () => {
       expect(() => seededRandom('x').below(bound)).toThrow('the bound is');
   });
 
-  it('draws units in [0, 1) and chances as often as asked', () => {
+  it('draws floats in [0, 1) and booleans with the given probability', () => {
     const random = seededRandom('units');
     const units = Array.from({ length: 4_000 }, () => random.unit());
     expect(Math.min(...units)).toBeGreaterThanOrEqual(0);

@@ -19,13 +19,13 @@ const checkpoint = { origin: name, size: 20_000, root: sha256(utf8('root')) };
 const note = signNote(checkpointText(checkpoint), signer, sha256);
 
 describe('a signed checkpoint', () => {
-  it('says where it comes from, how long the log is and its root, and opens with the key that signed it', () => {
+  it("contains the origin, log size and root, and verifies with the signer's key", () => {
     expect(note.split('\n').slice(0, 4)).toEqual([name, '20000', expect.stringMatching(/^[\w+/]{43}=$/), '']);
     expect(openNote(note, [signer], verifies, sha256)).toMatchObject({ ok: true, checkpoint });
     expect(parseNoteKey(noteKey(signer, sha256), sha256)).toEqual({ name, publicKey });
   });
 
-  it('does not open with any character changed', () => {
+  it('fails verification if any character changes', () => {
     fc.assert(
       fc.property(fc.nat({ max: note.length - 1 }), fc.constantFrom('x', '0', '\n', ' ', '—'), (at, character) => {
         fc.pre(note[at] !== character);
@@ -36,7 +36,7 @@ describe('a signed checkpoint', () => {
     );
   });
 
-  it('says which witness countersigned it and when, and does not open when that was changed', () => {
+  it('names its witness and the countersigning time, and fails verification if they change', () => {
     const witness = { ...signer, name: 'skein/witness', witness: true as const };
     const both = countersign(note, witness, 1_679_315_147_900, sha256);
     const known = parseNoteKey(noteKey(witness, sha256), sha256)!;
@@ -50,7 +50,7 @@ describe('a signed checkpoint', () => {
     expect(splitNotes(`${both}\n${note}${both}`)).toEqual([both, note, both]);
   });
 
-  it('does not open with another key, also one of the same name, and keeps beside it the signature of a witness', () => {
+  it('fails verification with another key of the same name, and can carry a witness signature', () => {
     const other = { name, publicKey: publicKey.map((byte) => byte ^ 1) };
     expect(openNote(note, [other], verifies, sha256)).toMatchObject({
       detail: expect.stringContaining('no known key signed it'),
@@ -61,7 +61,7 @@ describe('a signed checkpoint', () => {
   });
 
   it.each(['', '\n', note.trimEnd(), note.replace('20000', '020000'), note.replace('20000', '1e3'), 'x\n1\nx\n\n— a b\n'])(
-    'is not read from %j',
+    'cannot be parsed from %j',
     (text) => expect(parseNote(text)).toBe(null),
   );
 

@@ -39,7 +39,14 @@ const CASES: readonly Case[] = [
   ['types in another order', { type: ['string', 'null'] }, { type: ['null', 'string'] }, 'yes', 'yes', 'patch'],
   ['a list of one type', { type: ['string'] }, str, 'yes', 'yes', 'patch'],
   ['types as a union', { type: ['string', 'null'] }, { anyOf: [str, { type: 'null' }] }, 'yes', 'yes', 'patch'],
-  ['all types are none said', { type: ['null', 'boolean', 'number', 'string', 'array', 'object'] }, {}, 'yes', 'yes', 'patch'],
+  [
+    'all types versus no type keyword',
+    { type: ['null', 'boolean', 'number', 'string', 'array', 'object'] },
+    {},
+    'yes',
+    'yes',
+    'patch',
+  ],
   ['boolean is two values', { type: 'boolean' }, { enum: [true, false] }, 'yes', 'yes', 'patch'],
   ['null is one value', { type: 'null' }, { const: null }, 'yes', 'yes', 'patch'],
   // enum and const
@@ -60,10 +67,17 @@ const CASES: readonly Case[] = [
   ['union of literals to enum', { anyOf: [{ const: 'a' }, { const: 'b' }] }, { enum: ['a', 'b'] }, 'yes', 'yes', 'patch'],
   // numbers
   ['minimum to the same, exclusive', { ...int, minimum: 1 }, { ...int, exclusiveMinimum: 0 }, 'yes', 'yes', 'patch'],
-  ['the same of fractions', { type: 'number', minimum: 1 }, { type: 'number', exclusiveMinimum: 0 }, 'yes', 'no', 'major'],
+  [
+    'minimum to exclusive, with fractions',
+    { type: 'number', minimum: 1 },
+    { type: 'number', exclusiveMinimum: 0 },
+    'yes',
+    'no',
+    'major',
+  ],
   ['minimum to exclusive', { type: 'number', minimum: 1 }, { type: 'number', exclusiveMinimum: 1 }, 'no', 'yes', 'major'],
   ['maximum to exclusive', { type: 'number', maximum: 1 }, { type: 'number', exclusiveMaximum: 1 }, 'no', 'yes', 'major'],
-  ['a bound that integers cannot tell', { ...int, minimum: 1 }, { ...int, minimum: 0.5 }, 'yes', 'yes', 'patch'],
+  ['a bound that is equivalent for integers', { ...int, minimum: 1 }, { ...int, minimum: 0.5 }, 'yes', 'yes', 'patch'],
   ['multipleOf to a divisor', { type: 'number', multipleOf: 10 }, { type: 'number', multipleOf: 5 }, 'yes', 'no', 'major'],
   ['multipleOf to a multiple', { type: 'number', multipleOf: 5 }, { type: 'number', multipleOf: 10 }, 'no', 'yes', 'major'],
   ['multipleOf to neither', { type: 'number', multipleOf: 4 }, { type: 'number', multipleOf: 6 }, 'no', 'no', 'major'],
@@ -101,7 +115,7 @@ const CASES: readonly Case[] = [
   ['pattern is added', str, { ...str, pattern: '^a' }, 'no', 'yes', 'major'],
   ['pattern is widened', { ...str, pattern: '^[A-Z]{1,8}$' }, { ...str, pattern: '^[A-Z]{1,20}$' }, 'yes', 'no', 'major'],
   ['pattern is narrowed', { ...str, pattern: '^[a-z0-9]+$' }, { ...str, pattern: '^[a-z]+$' }, 'no', 'yes', 'major'],
-  ['pattern in other words', { ...str, pattern: '^\\d+$' }, { ...str, pattern: '^[0-9][0-9]*$' }, 'yes', 'yes', 'patch'],
+  ['pattern to an equivalent one', { ...str, pattern: '^\\d+$' }, { ...str, pattern: '^[0-9][0-9]*$' }, 'yes', 'yes', 'patch'],
   ['pattern to another', { ...str, pattern: '^a+$' }, { ...str, pattern: '^b+$' }, 'no', 'no', 'major'],
   ['alternatives to a class', { ...str, pattern: '^(a|b)$' }, { ...str, pattern: '^[ab]$' }, 'yes', 'yes', 'patch'],
   ['an anchor is lost', { ...str, pattern: '^a$' }, { ...str, pattern: 'a' }, 'yes', 'no', 'major'],
@@ -194,7 +208,7 @@ const CASES: readonly Case[] = [
     'no',
     'major',
   ],
-  ['a property that can never be', closed({ a: int }), closed({ a: int, b: false }), 'yes', 'yes', 'patch'],
+  ['an unsatisfiable property', closed({ a: int }), closed({ a: int, b: false }), 'yes', 'yes', 'patch'],
   ['a pattern of names is added, closed', closed({}), closed({}, { patternProperties: { '^x-': str } }), 'yes', 'no', 'minor'],
   [
     'a pattern of names gets another schema',
@@ -238,7 +252,7 @@ const CASES: readonly Case[] = [
     'patch',
   ],
   [
-    'a property that is called like an annotation brings another along',
+    'a property named like an annotation requires another',
     object({}, { dependentRequired: { title: ['a'] } }),
     object({}, { dependentRequired: { title: ['a', 'b'] } }),
     'no',
@@ -246,14 +260,14 @@ const CASES: readonly Case[] = [
     'major',
   ],
   [
-    'the same in the older form',
+    'a property dependency in the older syntax',
     object({}, { dependencies: { title: ['a'] } }),
     object({}, { dependencies: { title: ['a', 'b'] } }),
     'no',
     'yes',
     'major',
   ],
-  ['a property brings another along', object({}), object({}, { dependentRequired: { a: ['b'] } }), 'no', 'yes', 'major'],
+  ['a property requires another', object({}), object({}, { dependentRequired: { a: ['b'] } }), 'no', 'yes', 'major'],
   [
     'a dependency that required fulfils',
     object({}, { required: ['b'] }),
@@ -263,7 +277,7 @@ const CASES: readonly Case[] = [
     'patch',
   ],
   [
-    'a dependency in other words',
+    'a dependency to an equivalent form',
     object({}, { dependentRequired: { a: ['b'] } }),
     object({}, { dependentSchemas: { a: { required: ['b'] } } }),
     'yes',
@@ -271,7 +285,7 @@ const CASES: readonly Case[] = [
     'patch',
   ],
   [
-    'a property with a schema along',
+    'a property gets a dependent schema',
     object({}),
     object({}, { dependentSchemas: { a: { required: ['b'] } } }),
     'no',
@@ -321,8 +335,15 @@ const CASES: readonly Case[] = [
     'no',
     'minor',
   ],
-  ['a place gets a schema', { type: 'array' }, { type: 'array', prefixItems: [int] }, 'no', 'yes', 'major'],
-  ['places as items', { type: 'array', items: int }, { type: 'array', prefixItems: [int], items: int }, 'yes', 'yes', 'patch'],
+  ['a tuple position gets a schema', { type: 'array' }, { type: 'array', prefixItems: [int] }, 'no', 'yes', 'major'],
+  [
+    'tuple positions as items',
+    { type: 'array', items: int },
+    { type: 'array', prefixItems: [int], items: int },
+    'yes',
+    'yes',
+    'patch',
+  ],
   [
     'a tuple gets longer',
     { type: 'array', prefixItems: [int], items: false },
@@ -331,7 +352,14 @@ const CASES: readonly Case[] = [
     'no',
     'major',
   ],
-  ['places change', { type: 'array', prefixItems: [int, str] }, { type: 'array', prefixItems: [str, int] }, 'no', 'no', 'major'],
+  [
+    'tuple positions change',
+    { type: 'array', prefixItems: [int, str] },
+    { type: 'array', prefixItems: [str, int] },
+    'no',
+    'no',
+    'major',
+  ],
   ['no items as none', { type: 'array', items: false }, { type: 'array', maxItems: 0 }, 'yes', 'yes', 'patch'],
   ['items that must differ', { type: 'array' }, { type: 'array', uniqueItems: true }, 'no', 'yes', 'major'],
   [
@@ -342,9 +370,9 @@ const CASES: readonly Case[] = [
     'yes',
     'patch',
   ],
-  ['something must be in it', { type: 'array' }, { type: 'array', contains: int }, 'no', 'yes', 'major'],
+  ['contains is added', { type: 'array' }, { type: 'array', contains: int }, 'no', 'yes', 'major'],
   [
-    'more of it must be',
+    'minContains is raised',
     { type: 'array', contains: int },
     { type: 'array', contains: int, minContains: 2 },
     'no',
@@ -352,7 +380,7 @@ const CASES: readonly Case[] = [
     'major',
   ],
   [
-    'a place gets what all later ones had',
+    'a tuple position gets the schema of the remaining items',
     { type: 'array', prefixItems: [int], unevaluatedItems: { type: 'string' } },
     { type: 'array', prefixItems: [int, { type: 'string' }], unevaluatedItems: { type: 'string' } },
     'yes',
@@ -386,7 +414,7 @@ const CASES: readonly Case[] = [
   ],
   ['something is excluded', str, { ...str, not: { const: 'a' } }, 'no', 'yes', 'major'],
   [
-    'what never was is excluded',
+    'an already invalid value is excluded',
     { ...str, maxLength: 2 },
     { ...str, maxLength: 2, not: { minLength: 3 } },
     'yes',
@@ -452,7 +480,7 @@ const CASES: readonly Case[] = [
     'major',
   ],
   // references
-  ['a reference for what it means', { $defs: { i: int }, $ref: '#/$defs/i' }, int, 'yes', 'yes', 'patch'],
+  ['a reference versus its inlined target', { $defs: { i: int }, $ref: '#/$defs/i' }, int, 'yes', 'yes', 'patch'],
   [
     'the name of a reference',
     { $defs: { i: int }, properties: { a: { $ref: '#/$defs/i' } } },
@@ -505,7 +533,14 @@ const CASES: readonly Case[] = [
     'unsure',
     'major',
   ],
-  ['words beside what is not understood', { $dynamicRef: '#a' }, { $dynamicRef: '#a', title: 'A' }, 'yes', 'yes', 'patch'],
+  [
+    'an annotation beside an unsupported construct',
+    { $dynamicRef: '#a' },
+    { $dynamicRef: '#a', title: 'A' },
+    'yes',
+    'yes',
+    'patch',
+  ],
   ['a dynamic reference', { $dynamicRef: '#a' }, { $dynamicRef: '#b' }, 'unsure', 'unsure', 'major'],
   [
     'unevaluated properties where lists are taken too',
@@ -516,8 +551,8 @@ const CASES: readonly Case[] = [
     'major',
   ],
   ['a reference to itself', { $ref: '#' }, int, 'unsure', 'unsure', 'major'],
-  ['a pattern that is none', { ...str, pattern: '(' }, str, 'unsure', 'unsure', 'major'],
-  ['what is no schema', { type: 'integre' }, int, 'unsure', 'unsure', 'major'],
+  ['an invalid pattern', { ...str, pattern: '(' }, str, 'unsure', 'unsure', 'major'],
+  ['an invalid schema', { type: 'integre' }, int, 'unsure', 'unsure', 'major'],
 ];
 
 function recursive(more: object): object {
@@ -584,7 +619,7 @@ function check(before: unknown, after: unknown): Evolution {
 }
 
 describe('the evolution checker', () => {
-  it.each(CASES)('judges when this changes: %s', (_change, before, after, backward, forward, bump) => {
+  it.each(CASES)('classifies the compatibility of a change: %s', (_change, before, after, backward, forward, bump) => {
     const { strict, bump: derived } = check(before, after);
     expect({ backward: strict.backward.answer, forward: strict.forward.answer, bump: derived }).toEqual({
       backward,
@@ -593,14 +628,14 @@ describe('the evolution checker', () => {
     });
   });
 
-  it('judges every change of a bound, at every place of a document', () => {
+  it('classifies every change of a bound, anywhere in a schema', () => {
     for (const [name, before, after, backward, forward, bump] of FAMILIES) {
       const { strict, bump: derived } = check(before, after);
       expect([strict.backward.answer, strict.forward.answer, derived], name).toEqual([backward, forward, bump]);
     }
   });
 
-  it('refuses what is nested too deeply or has too many alternatives, and survives it', () => {
+  it('rejects schemas with too much nesting or too many alternatives, without crashing', () => {
     let [deep, wide]: [object, object] = [int, {}];
     for (let i = 0; i < 20_000; i++) deep = { items: deep };
     for (let i = 0; i < 40; i++) wide = { allOf: [wide, { anyOf: [{ minimum: i }, { required: [`r${i}`] }] }] };
@@ -612,7 +647,7 @@ describe('the evolution checker', () => {
     expect(compareVersions({ schema: wide }, { schema: { not: wide } }).bump).toBe('major');
   });
 
-  it('names the place and the rule, and gives the smallest document that shows it', () => {
+  it('reports the path, the rule and a minimal counterexample', () => {
     const before = closed({ order: closed({ size: int, note: str }, { required: ['size'] }), tag: str }, { required: ['order'] });
     const after = closed(
       { order: closed({ size: { ...int, maximum: 10 }, note: str }, { required: ['size'] }), tag: str },
@@ -626,13 +661,13 @@ describe('the evolution checker', () => {
     });
   });
 
-  it('knows that a required property with a new name is a new version, whatever projection drops', () => {
+  it('requires a new version when a required property is renamed', () => {
     const { live } = check(closed({ a: int }, { required: ['a'] }), closed({ b: int }, { required: ['b'] }));
     expect(live.backward).toMatchObject({ answer: 'no', counterExample: { a: 0 } });
   });
 });
 
-describe('the terms of a contract in its evolution', () => {
+describe("changing a contract's terms", () => {
   const schema = closed({ a: int });
   it.each([
     [{ ttlMax: 1000 }, { ttlMax: 2000 }, 'major'],
@@ -640,13 +675,13 @@ describe('the terms of a contract in its evolution', () => {
     [{ idempotency: 'id' }, { idempotency: 'a' }, 'major'],
     [{ p95: 10 }, { p95: 20 }, 'minor'],
     [{ p95: 10 }, {}, 'none'],
-  ] as const)('weigh as they bind: %j to %j is %s', (before, after, bump) => {
+  ] as const)('from %j to %j is classified as %s', (before, after, bump) => {
     const said = compareVersions({ schema, terms: before }, { schema, terms: after });
     expect([said.bump, said.live.full]).toEqual([bump, bump !== 'major']);
   });
 });
 
-describe('verdicts beside another checker', () => {
+describe('compatibility verdicts', () => {
   const ajv = new Ajv2020({ strict: false, ownProperties: true, validateFormats: false, logger: false });
 
   it('rest on counter-examples that another checker confirms', () => {

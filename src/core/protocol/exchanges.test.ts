@@ -12,13 +12,13 @@ const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String
 
 const id = (n: number): Id => n.toString(16).padStart(32, '0') as Id;
 
-function said(n: number, more: Partial<Envelope> = {}): Envelope {
+function numberedEnvelope(n: number, more: Partial<Envelope> = {}): Envelope {
   const spoken = { id: id(n), source: 'host:r/b', time: 0, subject: '', audience: 'host:r/a' };
   return makeEnvelope(Said, { key: 'k' }, { ...spoken, ...(more as object) });
 }
 
 describe('subjects', () => {
-  it('are read as they are written', () => {
+  it('round-trip through formatting and parsing', () => {
     for (const kind of ['host', 'group', 'pool'] as const) {
       expect(parseSubject(formatSubject('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
     }
@@ -34,7 +34,7 @@ describe('subjects', () => {
 });
 
 describe('routes', () => {
-  it('keep the newest epoch, forget what was unused for longest, and where an agent is not any more', () => {
+  it('keep the newest epoch, and drop least recently used and outdated entries', () => {
     const routes = new Routes(2);
     routes.learn('a', { host: 'east', epoch: 5 });
     routes.learn('a', { host: 'west', epoch: 4 });
@@ -49,10 +49,10 @@ describe('routes', () => {
   });
 });
 
-describe('an exchange', () => {
+describe('a message exchange', () => {
   const make = (): Exchange => new Exchange({ onReady: () => {}, onUndelivered: () => expect.unreachable() });
 
-  it('goes on after a receiver threw, with the same message and with the others', () => {
+  it('continues with the same and later messages after a receiver throws', () => {
     const exchange = make();
     const got: number[] = [];
     let breaks = true;
@@ -61,8 +61,8 @@ describe('an exchange', () => {
       return got.push(1) > 0;
     });
     exchange.attach('host:r/b', () => got.push(2) > 0);
-    exchange.send(said(1));
-    exchange.send(said(2, { audience: 'host:r/b' }));
+    exchange.send(numberedEnvelope(1));
+    exchange.send(numberedEnvelope(2, { audience: 'host:r/b' }));
     expect(() => exchange.deliver(0)).toThrow('broken');
     breaks = false;
     exchange.deliver(0);
@@ -70,27 +70,27 @@ describe('an exchange', () => {
     expect(exchange.waiting).toBe(0);
   });
 
-  it('hands over what the receiver took, also when it sent something more urgent to itself meanwhile', () => {
+  it('dequeues the accepted message, even if the receiver sent itself a more urgent one meanwhile', () => {
     const exchange = make();
     const got: string[] = [];
     exchange.attach('host:r/a', ({ id: each }) => {
-      if (got.push(each) === 1) exchange.send(said(2, { priority: 0 }));
+      if (got.push(each) === 1) exchange.send(numberedEnvelope(2, { priority: 0 }));
       return true;
     });
-    exchange.send(said(1, { priority: 3 }));
+    exchange.send(numberedEnvelope(1, { priority: 3 }));
     exchange.deliver(0);
     exchange.deliver(0);
     expect(got).toEqual([id(1), id(2)]);
     expect(exchange.waiting).toBe(0);
   });
 
-  it('does not deliver what expired before anybody came to look, from an address or a pool', () => {
+  it('does not deliver expired messages from an address or a pool', () => {
     const expired: string[] = [];
     const exchange = new Exchange({
       onReady: () => {},
       onUndelivered: ({ audience }, { reason }) => expired.push(audience + reason),
     });
-    for (const audience of ['host:r/a', 'sk.r.q.p']) exchange.send(said(1, { audience, ttl: 1000 }));
+    for (const audience of ['host:r/a', 'sk.r.q.p']) exchange.send(numberedEnvelope(1, { audience, ttl: 1000 }));
     exchange.attach('host:r/a', () => expect.unreachable());
     exchange.join('host:r/a', 'sk.r.q.p');
     exchange.deliver(3001);
@@ -104,19 +104,19 @@ describe('an exchange', () => {
     exchange.attach('host:r/a', ({ audience }) => got.push(audience) > 0);
     const topic = `sk.r.t.${Said.type}`;
     for (const to of ['sk.r.g.g', 'sk.r.g.g', topic, `${topic}.3`]) exchange.join('host:r/a', to);
-    for (const audience of ['sk.r.g.g', `${topic}.3`]) exchange.send(said(1, { audience }));
+    for (const audience of ['sk.r.g.g', `${topic}.3`]) exchange.send(numberedEnvelope(1, { audience }));
     exchange.deliver(0);
     expect(got).toEqual(['sk.r.g.g', `${topic}.3`]);
   });
 
   it('does not keep addresses that nobody uses', () => {
     const exchange = make();
-    for (let n = 0; n < 140_000; n++) exchange.send(said(1, { audience: `sk.r.g.group${n}` }));
+    for (let n = 0; n < 140_000; n++) exchange.send(numberedEnvelope(1, { audience: `sk.r.g.group${n}` }));
     expect(exchange.unheard).toBe(140_000);
     exchange.attach('host:r/a', () => true); // 131,072 addresses would be too many
   });
 
-  it('refuses members of what has none, and members that are groups', () => {
+  it('lets only individual addresses join, and only groups, topics or pools', () => {
     const exchange = make();
     expect(() => exchange.join('host:r/a', 'sk.r.h.b')).toThrow(/it is not a group, a topic or a pool/);
     expect(() => exchange.join('sk.r.g.a', 'sk.r.g.b')).toThrow(/only an individual address can be a member/);

@@ -57,7 +57,7 @@ describe('a ledger header', () => {
     expect(decodeLedgerHeader(new Uint8Array(LEDGER_HEADER_BYTES))).toBe(null);
   });
 
-  it('holds zeros where nothing caused the entry', () => {
+  it('has a zeroed causation id if the entry has no cause', () => {
     const bytes = hex(encodeLedgerHeader({ ...header, causation: null }));
     expect(bytes).toBe(GOLDEN_HEADER.replace('ffeeddccbbaa99887766554433221100', '0'.repeat(32)));
   });
@@ -88,14 +88,14 @@ describe('a ledger header', () => {
     ['a negative commit sequence', { commit: -1 }],
     ['an incarnation of 33 bits', { incarnation: 2 ** 32 }],
     ['an id that is too short', { id: '2a' }],
-    ['a causation that is no id', { causation: 'not an id' }],
+    ['an invalid causation id', { causation: 'not an id' }],
     ['a host that is too long', { host: '00000000002a00' }],
     ['half a realm hash', { realmHash: new Uint8Array(8) }],
   ])('is refused for %s, which would wrap or be cut silently', (_name, wrong) => {
     expect(() => encodeLedgerHeader({ ...header, ...wrong })).toThrow(/header|hexadecimal|realm hash/);
   });
 
-  it('numbers its kinds as they are on disk', () => {
+  it('keeps the stored numbers of the entry kinds', () => {
     expect(LEDGER_KINDS).toEqual({
       'host.started': 1,
       'host.stopped': 2,
@@ -126,7 +126,7 @@ describe('a ledger leaf', () => {
     );
   });
 
-  it('can be computed from the hash of an erased body only if the body was these bytes', () => {
+  it('can be recomputed from the hash of an erased body, and from no other hash', () => {
     const bytes = encodeLedgerHeader(header);
     const leaf = hex(ledgerLeaf(bytes, utf8('hello world'), sha256));
     expect(node('00', bytes, node(utf8('hello world')))).toBe(leaf);

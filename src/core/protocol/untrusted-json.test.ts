@@ -12,8 +12,8 @@ const parse = (text: string): unknown => {
 const nested = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels);
 const wide = (keys: number): string => `{${Array.from({ length: keys }, (_, i) => `"k${i}":0`).join()}}`;
 
-describe('JSON of foreigners', () => {
-  it('is what JSON.parse makes of it, where nothing speaks against it', () => {
+describe('untrusted JSON', () => {
+  it('parses like JSON.parse when it is within the limits', () => {
     fc.assert(
       fc.property(json, fc.constantFrom(undefined, 2), (value, indent) => {
         expect(parse(JSON.stringify(value, null, indent))).toEqual({ value });
@@ -55,7 +55,7 @@ describe('JSON of foreigners', () => {
     expect(parse(not)).toMatch(why);
   });
 
-  it('says no key twice in one object, by whatever spelling', () => {
+  it('is rejected for a duplicate key, however the key is escaped', () => {
     expect(parse('{"a":1,"b":{"a":2},"c":[{"a":3},{"a":4}]}')).toMatchObject({ value: { a: 1 } });
     for (const text of [
       '{"a":1,"a":2}',
@@ -69,14 +69,14 @@ describe('JSON of foreigners', () => {
     expect(parse('["a","a",{"a":"a"}]'), 'what is no key may be repeated').toEqual({ value: ['a', 'a', { a: 'a' }] });
   });
 
-  it('keeps a key named __proto__ as a field, and finds it twice by whatever spelling', () => {
+  it('keeps __proto__ as a field, and detects escaped duplicates of it', () => {
     const { value } = parse('{"__proto__":{"admin":true},"constructor":1}') as { value: object };
     expect(Object.keys(value)).toEqual(['__proto__', 'constructor']);
     expect(Object.getPrototypeOf(value)).toBe(Object.prototype);
     expect(parse('{"__proto__":1,"\\u005f_proto__":2}')).toMatch('twice');
   });
 
-  it('is refused when it is no JSON or no UTF-8, and brackets inside strings count for nothing', () => {
+  it('must be valid JSON and UTF-8, with brackets inside strings ignored', () => {
     for (const text of [
       '',
       '{',
@@ -119,7 +119,7 @@ describe('JSON of foreigners', () => {
     );
   });
 
-  it('is refused when it never ends, whatever a million bytes are made of', () => {
+  it('is rejected if a million bytes of input are unterminated', () => {
     for (const unit of ['[', '"', '\\"', '{"a":', '"a",', '\\u0061']) {
       const bytes = utf8(`["${unit.repeat(Math.floor(1_000_000 / unit.length))}`);
       expect(parseForeignJson(bytes).ok, unit).toBe(false);

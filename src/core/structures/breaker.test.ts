@@ -27,14 +27,14 @@ function opened(rules: BreakerRules = RULES): CircuitBreaker {
 }
 
 describe('a circuit breaker', () => {
-  it('opens at failures in a row, and a success between them starts the row anew', () => {
+  it('opens after consecutive failures, and a success resets the count', () => {
     const breaker = new CircuitBreaker({ ...RULES, failurePermilleMax: null });
     const ends = [false, false, true, false, false, false].map((ok, i) => call(breaker, ok, i));
     expect(ends).toEqual(['closed', 'closed', 'closed', 'closed', 'closed', 'open']);
     expect(breaker.admit(6)).toEqual({ ok: false, reason: 'open', retryAfterMs: 99 });
   });
 
-  it('opens at a share of failures only when enough calls are known', () => {
+  it('opens on a failure rate only after a minimum number of calls', () => {
     const breaker = new CircuitBreaker({ ...RULES, consecutiveMax: null });
     expect([false, false, true].map((ok, i) => call(breaker, ok, i))).toEqual(['closed', 'closed', 'closed']);
     expect(call(breaker, false, 3)).toBe('open');
@@ -57,7 +57,7 @@ describe('a circuit breaker', () => {
     expect(breaker.counts(111)).toMatchObject({ failed: 0, done: 0, inRow: 0 });
   });
 
-  it('opens for twice as long after every failed probe, up to its cap, and for the first time again once it was closed', () => {
+  it('doubles its open time after each failed probe up to a cap, and resets it on closing', () => {
     const breaker = opened();
     let now = 0;
     const waits = [1, 2, 3, 4].map(() => {
@@ -74,7 +74,7 @@ describe('a circuit breaker', () => {
     expect(breaker.admit(now)).toMatchObject({ retryAfterMs: 100 });
   });
 
-  it('counts a silent probe as failed at the moment its time is over', () => {
+  it('counts a probe as failed when it times out', () => {
     const breaker = opened();
     expect(breaker.admit(100).ok).toBe(true);
     expect(breaker.state(149)).toBe('half-open');
@@ -92,7 +92,7 @@ describe('a circuit breaker', () => {
     expect(breaker.counts(102)).toMatchObject({ late: 2 });
   });
 
-  it('does what a list of all calls would do, whatever happens when', () => {
+  it('matches a reference model for any sequence of calls', () => {
     const step = fc.record({
       after: fc.oneof(fc.nat(40), fc.nat(400)),
       what: fc.constantFrom('admit' as const, 'done' as const, 'failed' as const, 'failed' as const),

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Bulkhead } from './bulkhead.ts';
 
-it('a bulkhead lets in as many as it has places, in their order, and turns away whom its line has no room for', () => {
+it('a bulkhead admits callers in order up to its capacity, and rejects them when its queue is full', () => {
   const step = fc.oneof(
     fc.constant('wait' as const),
     fc.constant('leave' as const),

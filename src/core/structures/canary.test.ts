@@ -8,8 +8,8 @@ const counted: fc.Arbitrary<FailureCount> = fc
   .map(([of, share]) => ({ of, bad: Math.floor((of * share) / 1_000_000) }));
 const rules = { odds: 1_200, costMax: 10_000 };
 
-describe('the bounds of a rate', () => {
-  it('hold what was seen, and move with it', () => {
+describe('confidence bounds of a failure rate', () => {
+  it('contain the observed rate and move with it', () => {
     fc.assert(
       fc.property(counted, ({ of, bad }) => {
         const { low, high } = rateBounds({ of, bad }, 100);
@@ -23,60 +23,57 @@ describe('the bounds of a rate', () => {
     );
   });
 
-  it('are the numbers of the rule, computed by hand', () => {
+  it('match values computed from the formula', () => {
     // (1 - r)^10 = 1 / (100 * 11), and r^3 = 1 / (100 * 4)
     expect(rateBounds({ of: 10, bad: 0 }, 100)).toEqual({ low: 0, high: Math.ceil((1 - 1_100 ** -0.1) * 1e6) });
     expect(rateBounds({ of: 3, bad: 3 }, 100)).toEqual({ low: Math.floor(400 ** (-1 / 3) * 1e6), high: 1_000_000 });
   });
 
-  it.each([0.02, 0.3])(
-    'lose a true rate of %f in no more of the cases than is promised, looked at after each outcome',
-    (rate) => {
-      const random = seededRandom(`canary ${rate}`);
-      const [sequences, odds] = [400, 10];
-      let lost = 0;
-      for (let n = 0; n < sequences; n++) {
-        let bad = 0;
-        for (let of = 1; of <= 100; of++) {
-          if (random.unit() < rate) bad += 1;
-          const { low, high } = rateBounds({ of, bad }, odds);
-          if (low <= rate * 1e6 && rate * 1e6 <= high) continue;
-          lost += 1;
-          break;
-        }
+  it.each([0.02, 0.3])('miss a true rate of %f no more often than promised, when checked after each outcome', (rate) => {
+    const random = seededRandom(`canary ${rate}`);
+    const [sequences, odds] = [400, 10];
+    let lost = 0;
+    for (let n = 0; n < sequences; n++) {
+      let bad = 0;
+      for (let of = 1; of <= 100; of++) {
+        if (random.unit() < rate) bad += 1;
+        const { low, high } = rateBounds({ of, bad }, odds);
+        if (low <= rate * 1e6 && rate * 1e6 <= high) continue;
+        lost += 1;
+        break;
       }
-      expect(lost).toBeLessThanOrEqual(sequences / odds);
-      expect(lost).toBeGreaterThan(0); // or they would be too wide to decide anything
-    },
-  );
+    }
+    expect(lost).toBeLessThanOrEqual(sequences / odds);
+    expect(lost).toBeGreaterThan(0); // or they would be too wide to decide anything
+  });
 });
 
 describe('a canary', () => {
   const judge = (now: FailureCount, next: FailureCount, share = 50, allowed = 0) =>
     judgeCanary({ now, next, allowed }, share, rules);
 
-  it('that fails each time is worse after four messages, beside a hundred that went well', () => {
+  it('that always fails is judged worse after four messages, against a baseline of 100 successes', () => {
     expect(judge({ of: 100, bad: 0 }, { of: 3, bad: 3 })).toBe('open');
     expect(judge({ of: 100, bad: 0 }, { of: 4, bad: 4 })).toBe('worse');
   });
 
-  it('goes on when the next step is known to cost little: sooner for a small step', () => {
+  it('needs fewer samples to advance by a small step than by a large one', () => {
     const well = { of: 800, bad: 0 };
     expect([judge({ of: 9_000, bad: 0 }, well, 50), judge({ of: 9_000, bad: 0 }, well, 100)]).toEqual(['harmless', 'open']);
     expect(judge({ of: 2_000, bad: 0 }, { of: 2_000, bad: 0 }, 100)).toBe('harmless');
   });
 
-  it('may be late as often as its target allows, also beside one that never is', () => {
+  it('may be late as often as its target allows, even if the baseline never is', () => {
     expect(judge({ of: 9_000, bad: 0 }, { of: 2_000, bad: 80 }, 50, 50_000)).toBe('harmless');
     expect(judge({ of: 9_000, bad: 0 }, { of: 2_000, bad: 80 })).toBe('worse');
   });
 
-  it('is never called worse where it does as well', () => {
+  it('is never judged worse when it performs as well as the baseline', () => {
     fc.assert(fc.property(counted, (same) => judge(same, same) !== 'worse'));
   });
 });
 
-it('a share of many keys is that share of them, the same each time', () => {
+it('selects the configured share of keys deterministically', () => {
   const of = (share: number) =>
     Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
   expect(Math.abs(of(5).length - 500)).toBeLessThan(100);

@@ -35,7 +35,7 @@ const queryOf = fc.record({
 });
 
 describe('the capability matcher', () => {
-  it('finds whom a filter and a sort of all agents find, and says why not of everybody else', () => {
+  it('matches a brute-force search, and explains why each other agent was excluded', () => {
     fc.assert(
       fc.property(fc.array(agentOf, { maxLength: 70 }), queryOf, (agents, query) => {
         const matcher = new CapabilityMatcher(agents.length);
@@ -64,7 +64,7 @@ describe('the capability matcher', () => {
     );
   });
 
-  it('says where the candidates end', () => {
+  it('reports which requirement eliminated the last candidates', () => {
     const matcher = new CapabilityMatcher(3);
     matcher.describe(0, [{ capability: 'gpu', level: 2 }], { sector: 'eu' });
     matcher.describe(1, [{ capability: 'gpu', level: 5 }], { sector: 'us' });
@@ -80,7 +80,7 @@ describe('the capability matcher', () => {
     expect(matcher.explainNoMatch(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
   });
 
-  it('refuses terms above its bound, and has room again when those before are gone', () => {
+  it('rejects terms beyond its capacity until earlier ones are removed', () => {
     const matcher = new CapabilityMatcher(2);
     const many = Array.from({ length: TERMS_MAX }, (_, i) => ({ capability: `c${i}` }));
     expect(matcher.describe(0, many)).toBe(true);
@@ -90,7 +90,7 @@ describe('the capability matcher', () => {
     expect(matcher.describe(1, [{ capability: 'one more' }])).toBe(true);
   });
 
-  it('matches three terms among 30,000 agents as a look at each of them does', () => {
+  it('matches a linear scan for three terms among 30,000 agents', () => {
     const random = seededRandom('match');
     const agents = Array.from({ length: 30_000 }, (): Agent => ({
       capabilities: ['a', 'b', 'c', 'd']

@@ -24,7 +24,7 @@ const games: fc.Arbitrary<Required<Coverage>> = fc
   );
 
 /** What the members of a coalition, given as bits, cover together. */
-function worth({ player, item, weight }: Required<Coverage>, coalition: number): number {
+function coalitionValue({ player, item, weight }: Required<Coverage>, coalition: number): number {
   const covered = new Set<number>();
   for (let k = 0; k < player.length; k++) if ((coalition >> player[k]!) & 1) covered.add(item[k]!);
   return [...covered].reduce((sum, i) => sum + weight[i]!, 0);
@@ -40,7 +40,7 @@ function shapley(game: Required<Coverage>): number[] {
       if ((coalition >> p) & 1) continue;
       const size = coalition.toString(2).replaceAll('0', '').length;
       const orders = (factorial(size) * factorial(n - size - 1)) / factorial(n);
-      sum += orders * (worth(game, coalition | (1 << p)) - worth(game, coalition));
+      sum += orders * (coalitionValue(game, coalition | (1 << p)) - coalitionValue(game, coalition));
     }
     return sum;
   });
@@ -66,12 +66,12 @@ describe('credit in the coverage game', () => {
     fc.assert(
       fc.property(games, (game) => {
         const sum = coverageShares(game).reduce((total, share) => total + share, 0);
-        expect(sum).toBeCloseTo(worth(game, (1 << game.players) - 1), 6);
+        expect(sum).toBeCloseTo(coalitionValue(game, (1 << game.players) - 1), 6);
       }),
     );
   });
 
-  test('who covers the same gets the same, who covers nothing gets nothing, order does not matter', () => {
+  test('is equal for equal coverage, zero for none, and independent of order', () => {
     fc.assert(
       fc.property(games, (game) => {
         // Player 0 a second time under the last number, and one more who covers nothing.
@@ -88,7 +88,7 @@ describe('credit in the coverage game', () => {
     );
   });
 
-  test('a pair outside the game is refused', () => {
+  test('rejects a player or item that is out of range', () => {
     expect(() => coverageShares({ players: 1, items: 1, player: [1], item: [0] })).toThrow('names player 1, there are 1');
     expect(() => coverageShares({ players: 1, items: 1, player: [0], item: [3] })).toThrow('names item 3, there are 1');
   });

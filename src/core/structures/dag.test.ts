@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildDag, buildDependencyDag } from './dag.ts';
 
-describe('a dag of needs', () => {
+describe('a dependency graph', () => {
   it('orders every task after what it needs, smaller index first', () => {
     const built = buildDependencyDag([
       { id: 'test', needs: ['build', 'lint'] },
@@ -14,7 +14,7 @@ describe('a dag of needs', () => {
     expect(built.ok && [...built.dag.depth]).toEqual([2, 0, 1]);
   });
 
-  it('names a cycle as the path that closes it, apart from tasks that merely hang on it', () => {
+  it('reports a cycle as a path, without the tasks that only depend on it', () => {
     const built = buildDependencyDag([
       { id: 'after', needs: ['a'] },
       { id: 'a', needs: ['b'] },

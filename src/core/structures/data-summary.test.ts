@@ -4,7 +4,7 @@ import { describeApproval, toolArguments } from './data-summary.ts';
 const call = (input, user) =>
   describeApproval({ fleet: 'desk', agents: [], type: 'skein.intent.tool.v1', user, data: { tool: 'refund', input } });
 
-it('says who wants to do what, and for whom', () => {
+it('summarises the requester, the action and the user', () => {
   expect(call({ order: 17, amount: 40 }, 'ada')).toBe('desk wants to call refund for the user ada: order 17, amount 40');
   const message = { fleet: 'shop', type: 'shop.intent.refund.v1', data: { items: [{ sku: 'A-1' }] } };
   expect(describeApproval({ ...message, agents: ['pay'] })).toBe('shop wants to send refund to pay: items.0.sku A-1');

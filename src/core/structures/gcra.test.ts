@@ -11,7 +11,7 @@ describe('rate limits', () => {
     expect(table.take(0, ORIGIN + 500, 4)).toBe(Infinity);
   });
 
-  it('are exact where a millisecond holds no whole number of them', () => {
+  it('are exact for a fractional rate per millisecond', () => {
     const table = new GcraTable(1, [{ count: 7, perMs: 3, burst: 1 }], ORIGIN);
     let taken = 0;
     for (let now = ORIGIN; now < ORIGIN + 3_000; now++) if (table.take(0, now) === 0) taken += 1;
@@ -22,7 +22,7 @@ describe('rate limits', () => {
     expect(all).toBe(7_000_000);
   });
 
-  it('do what a bucket of tokens in exact fractions does, for every key by itself', () => {
+  it('match an exact token bucket, independently for each key', () => {
     const limit = fc.record({
       count: fc.integer({ min: 1, max: 1_000_000 }),
       perMs: fc.integer({ min: 1, max: 3_600_000 }),
@@ -49,7 +49,7 @@ describe('rate limits', () => {
     );
   });
 
-  it('refuse a limit that is no whole number', () => {
+  it('reject a non-integer limit', () => {
     expect(() => new GcraTable(1, [{ count: 0.5, perMs: 1, burst: 1 }], 0)).toThrow('whole numbers from 1');
   });
 });

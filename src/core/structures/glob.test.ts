@@ -49,7 +49,7 @@ describe('a glob', () => {
     ['docs/\\*.md', 'docs/*.md', true],
     ['docs/\\*.md', 'docs/a.md', false],
     ['caf\u00e9/**', 'cafe\u0301/menu', true],
-  ])('%s on %s: %s', (pattern, path, expected) => {
+  ])('matching %s against %s gives %s', (pattern, path, expected) => {
     expect(covers(pattern, path)).toBe(expected);
   });
 
@@ -72,7 +72,7 @@ describe('a glob', () => {
     expect(glob.ok ? 'accepted' : glob.why).toContain(why);
   });
 
-  it('knows whether it names one path', () => {
+  it('reports whether it is a literal path', () => {
     expect([literal('package.json'), literal('**/package.json'), literal('{a,b}'), literal('src/')]).toEqual([
       true,
       false,
@@ -81,7 +81,7 @@ describe('a glob', () => {
     ]);
   });
 
-  it('takes a step per character whatever the pattern: no blow-up', () => {
+  it('matches any pattern without exponential backtracking', () => {
     for (const pattern of [
       '*a'.repeat(500),
       '**/*a/'.repeat(150),

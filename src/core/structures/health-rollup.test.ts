@@ -18,7 +18,7 @@ const MEDIAN = { permille: 500 };
 const WORST = { permille: 1_000 };
 
 describe('health of a tree', () => {
-  it('is the state that a share of the children does not exceed, the worst child at the most', () => {
+  it("is a quantile of the children's states, never worse than the worst child", () => {
     const rollup = new HealthRollup(tree(1, 2, 3), [MEDIAN, WORST, WORST]);
     [0, 1, 2, 3, 4, 5].forEach((agent) => rollup.set(agent, 'active'));
     expect(rollup.set(0, 'offline')).toEqual([{ node: 0, from: 'active', to: 'offline' }]); // one of three
@@ -32,7 +32,7 @@ describe('health of a tree', () => {
     expect(rollup.children(8)).toEqual({ active: 1, degraded: 1, offline: 0, quarantined: 0 });
   });
 
-  it('leaves out whoever is absent, and a node whose agents all left has no state', () => {
+  it('ignores absent agents, and gives no state to a node without agents', () => {
     const rollup = new HealthRollup(tree(1, 2, 1), [WORST, WORST, WORST]);
     expect(rollup.state(5)).toBeNull();
     rollup.set(0, 'active');
@@ -43,7 +43,7 @@ describe('health of a tree', () => {
     expect([rollup.state(5), rollup.agents(5).active]).toEqual([null, 0]);
   });
 
-  it('is what counting everything anew gives after every change, and each change is told once', () => {
+  it('matches a full recount after every change, and reports each change once', () => {
     const parent = tree(2, 3, 4);
     const agents = 24;
     const share = fc.constantFrom(0, 1, 333, 500, 900, 950, 1_000);
@@ -81,7 +81,7 @@ describe('health of a tree', () => {
     );
   });
 
-  it('refuses to set what follows from others, and a parent before its child', () => {
+  it('rejects setting a derived state, and a parent listed before its child', () => {
     expect(() => new HealthRollup(tree(1, 1, 1), [WORST, WORST, WORST]).set(1, 'active')).toThrow('node 1 has children');
     expect(() => new HealthRollup([-1, 0], [WORST])).toThrow('the parent of 1 is 0');
   });

@@ -69,7 +69,7 @@ describe('the published 10-task example', () => {
     expect(ranks).toEqual([108, 77, 80, 80, 69, 63.333, 42.667, 35.667, 44.333, 14.667]);
   });
 
-  it('takes 80 by HEFT, the last task on P2 from 73 to 80', () => {
+  it('has a HEFT makespan of 80, with the last task on P2 from 73 to 80', () => {
     const problem = topcuoglu();
     const schedule = heft(problem);
     expectValid(problem, schedule);
@@ -79,7 +79,7 @@ describe('the published 10-task example', () => {
     expect([...schedule.processor]).toEqual([2, 0, 2, 1, 2, 1, 2, 0, 1, 1]);
   });
 
-  it('has a sibling that takes 133 by HEFT', () => {
+  it('a second published example has a HEFT makespan of 133', () => {
     expectValid(arabnejad(), heft(arabnejad()));
     expect(heft(arabnejad()).makespan).toBe(133);
   });

@@ -23,7 +23,7 @@ describe('a hybrid clock', () => {
     expect(clock.last).toEqual({ ms: 21, count: 0 });
   });
 
-  it('holds what comes from too far ahead without moving, until time comes near', () => {
+  it('does not advance for a timestamp too far in the future, until real time nears it', () => {
     const clock = new HybridClock(AHEAD);
     const future = { ms: 7_000, count: 0 };
     expect(clock.receive(future, 1_000)).toBe(1_000);
@@ -31,7 +31,7 @@ describe('a hybrid clock', () => {
     expect(clock.receive(future, 2_000)).toBe(0);
   });
 
-  it('goes on behind what it hears of its time before a restart, and not ahead of time', () => {
+  it('continues after its own timestamp from before a restart, without running ahead', () => {
     const before = new HybridClock(AHEAD).stamp(100);
     const again = new HybridClock(AHEAD);
     again.receive(before, 100);

@@ -42,7 +42,7 @@ describe('a table of keys', () => {
     );
   });
 
-  it('takes exactly as many as it was made for, then says full, and takes again when they expire', () => {
+  it('reports full at exactly its capacity, and accepts keys again when others expire', () => {
     const table = new KeyTable(1000);
     for (let i = 0; i < 1000; i++) expect(table.add(i, i, 100, 0)).toBe('added');
     expect(table.add(1000, 1000, 100, 99)).toBe('full');
@@ -55,7 +55,7 @@ describe('a table of keys', () => {
     expect(() => new KeyTable(0)).toThrow('a key table holds 1..');
   });
 
-  it('lets the expired go while others come, however long that goes on', () => {
+  it('keeps evicting expired keys under continuous insertion', () => {
     const table = new KeyTable(600);
     // 100 keys a millisecond, kept 4 ms: 400 count at once, and the sweep (8 of 1,024 slots a call) adds at most 128.
     const refused: number[] = [];
@@ -86,7 +86,7 @@ describe('the hash of a key', () => {
     expect(of(62)).toBe('f90b3ab572d46693');
   });
 
-  it('is another one under another secret', () => {
+  it('differs for a different secret', () => {
     const out = new Int32Array(4);
     hashKey([1, 2], 'order/17', out.subarray(0, 2));
     hashKey([1, 3], 'order/17', out.subarray(2));

@@ -3,7 +3,7 @@ import { seededRandom } from '../kernel/index.ts';
 import { LargeMap } from './large-map.ts';
 
 describe('a large map', () => {
-  it('holds what a map of the engine holds, for words and numbers, whatever is set, deleted and taken', () => {
+  it('matches a native Map for any operations on string and number keys', () => {
     for (const keyOf of [(n: number) => `key ${n}`, (n: number) => (n % 7) * 4_294_967_296 + n]) {
       const random = seededRandom('large map');
       const [large, plain] = [new LargeMap<string | number, number>(), new Map<string | number, number>()];
@@ -29,7 +29,7 @@ describe('a large map', () => {
     }
   });
 
-  it('gives every entry its turn while others are added', () => {
+  it('reaches every entry while others are being added', () => {
     const map = new LargeMap<number, string>();
     for (let i = 0; i < 5000; i++) map.set(i, 'first');
     for (let [i, left] = [5000, 5000]; left > 0; i++) {

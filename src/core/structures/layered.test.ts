@@ -46,7 +46,7 @@ describe('layers of a graph', () => {
     );
   });
 
-  test('sweeping never makes more crossings than the first order has, and they are counted right', () => {
+  test('sweeping never increases the number of edge crossings', () => {
     fc.assert(
       fc.property(dags, ({ size, edges }) => {
         const drawn = layered(dagOf(size, edges));
@@ -59,7 +59,7 @@ describe('layers of a graph', () => {
     );
   });
 
-  test('two pairs that cross are turned so that they do not', () => {
+  test('reorders nodes to remove a crossing of two edges', () => {
     const { crossings: left, row } = layered(
       dagOf(4, [
         [0, 3],
@@ -69,7 +69,7 @@ describe('layers of a graph', () => {
     expect([left, [...row]]).toEqual([0, [0, 1, 1, 0]]);
   });
 
-  test('nothing has no layers', () => {
+  test('an empty graph has no layers', () => {
     expect(layered(dagOf(0, []))).toMatchObject({ layers: 0, rows: 0, crossings: 0 });
   });
 });

@@ -45,7 +45,7 @@ function contend(seed: string, graceMs: number, ppm: number): { doubles: number;
   return { doubles, tokens, renewals };
 }
 
-describe('contenders for a lease in a register', () => {
+describe('contenders for a lease in the coordination store', () => {
   it('never hold it at the same time, though clocks differ, hosts stop and answers get lost', () => {
     let renewals = 0;
     fc.assert(
@@ -61,12 +61,12 @@ describe('contenders for a lease in a register', () => {
     expect(renewals).toBeGreaterThan(100);
   });
 
-  it('would hold it twice if clocks drifted by more than the grace covers: the grace is what protects', () => {
+  it('can both hold it if clock drift exceeds the grace period', () => {
     const doubles = [1, 2, 3, 4, 5].map((seed) => contend(`drift ${seed}`, 1, 400_000).doubles);
     expect(Math.max(...doubles)).toBeGreaterThan(0);
   });
 
-  it('renews after a third of the time, counted from before the write', () => {
+  it('renew after a third of the TTL, measured from before the write', () => {
     const lease = new LeaseContender('a', TTL, GRACE);
     const first = lease.next(1_000);
     expect(first).toEqual({ do: 'write', record: { holder: 'a', token: 1, beat: 0, ttlMs: TTL } });
@@ -77,7 +77,7 @@ describe('contenders for a lease in a register', () => {
     expect([lease.token(1_299), lease.token(1_300)]).toEqual([1, null]);
   });
 
-  it('takes what was given back at once, and waits for what is merely silent', () => {
+  it("acquire a released lease at once, but wait for a silent holder's lease to expire", () => {
     const lease = new LeaseContender('b', TTL, GRACE);
     lease.see({ holder: 'a', token: 3, beat: 0, ttlMs: TTL }, 0);
     lease.see({ holder: 'a', token: 3, beat: 1, ttlMs: TTL }, 100);
@@ -86,7 +86,7 @@ describe('contenders for a lease in a register', () => {
     expect(lease.next(101)).toMatchObject({ do: 'write', record: { token: 4 } });
   });
 
-  it('hands over to one that writes at once, while others wait as for any holder', () => {
+  it('can hand the lease to a successor, which acquires it at once while others wait', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((name) => new LeaseContender(name, TTL, GRACE)) as [
       LeaseContender,
       LeaseContender,
@@ -105,7 +105,7 @@ describe('contenders for a lease in a register', () => {
     ]);
   });
 
-  it('gives back only what it holds, and holds it no more', () => {
+  it('release only a lease that they hold', () => {
     const lease = new LeaseContender('a', TTL, GRACE);
     expect(lease.release(0)).toBeNull();
     const step = lease.next(0);

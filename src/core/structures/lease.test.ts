@@ -21,14 +21,14 @@ function acquired(who: string, now: number, record: LeaseRecord = NO_LEASE): Lea
 }
 
 describe('a lease', () => {
-  it('has no holder from its end on, and is another one only after the grace', () => {
+  it('has no holder once expired, and can be acquired by another only after the grace period', () => {
     const record = acquired('a', 0);
     expect([leaseHolder(record, 99), leaseHolder(record, 100)]).toEqual(['a', null]);
     expect(acquireLease(record, 'b', 119, TTL, GRACE)).toEqual({ ok: false, reason: 'held', holder: 'a', retryAfterMs: 1 });
     expect(acquired('b', 120, record)).toEqual({ holder: 'b', token: 2, expiresAt: 220 });
   });
 
-  it('is renewed while it lasts and refused with how long ago it ended', () => {
+  it('can be renewed until it expires, after which the refusal says how long ago', () => {
     const record = acquired('a', 0);
     expect(renewLease(record, 'a', 1, 60, TTL)).toEqual({ ok: true, record: { holder: 'a', token: 1, expiresAt: 160 } });
     expect(renewLease(record, 'a', 1, 60, 10)).toMatchObject({ ok: true, record: { expiresAt: 100 } });
@@ -36,19 +36,19 @@ describe('a lease', () => {
     expect(renewLease(record, 'b', 1, 60, TTL)).toEqual({ ok: false, reason: 'not-holder', token: 1, agoMs: 0 });
   });
 
-  it('goes over without a gap, under the next token, and the old holder cannot renew', () => {
+  it('is handed over without a gap under the next fencing token, and the old holder cannot renew', () => {
     const over = handOverLease(acquired('a', 0), 'a', 1, 'b', 50, TTL);
     expect(over).toEqual({ ok: true, record: { holder: 'b', token: 2, expiresAt: 150 } });
     if (over.ok) expect(renewLease(over.record, 'a', 1, 51, TTL)).toMatchObject({ ok: false, reason: 'not-holder' });
   });
 
-  it('is free at once when it is given back, and keeps its token', () => {
+  it('is free as soon as it is released, and keeps its fencing token', () => {
     const free = releaseLease(acquired('a', 0), 'a', 1, 10);
     expect(free).toEqual({ ok: true, record: { holder: null, token: 1, expiresAt: 10 } });
     if (free.ok) expect(acquired('b', 10, free.record)).toMatchObject({ token: 2 });
   });
 
-  it('never has two holders, never gives a token twice, and its fence admits no writer of before', () => {
+  it('never has two holders, reuses a token or admits a stale writer', () => {
     const who = fc.constantFrom('a', 'b', 'c');
     const command = fc.record({
       after: fc.nat(60),

@@ -23,7 +23,7 @@ const write = (calledAt: number, at: number | null, value: number): Register => 
 const read = (calledAt: number, at: number, value: number | null): Register => op(calledAt, at, { do: 'read' }, { value });
 
 /** Tries every order of every choice of open operations. */
-function explained<S, I, O>(
+function hasValidOrder<S, I, O>(
   model: SequentialModel<S, I, O>,
   rest: readonly Operation<I, O>[],
   state: S = model.initial,
@@ -35,7 +35,7 @@ function explained<S, I, O>(
     const next = model.step(state, each.input, each.returned?.output ?? null);
     return (
       next !== undefined &&
-      explained(
+      hasValidOrder(
         model,
         rest.filter((other) => other !== each),
         next,
@@ -71,10 +71,10 @@ const kvOperation = fc
     return { client: 0, input, calledAt, returned: length === null ? null : { at: calledAt + length, output: text } };
   });
 
-function judgesLikeEveryOrder<S, I, O>(model: SequentialModel<S, I, O>, history: readonly Operation<I, O>[]): string {
+function expectMatchesBruteForce<S, I, O>(model: SequentialModel<S, I, O>, history: readonly Operation<I, O>[]): string {
   const found = checkLinearizability(model, history);
   const parts = Map.groupBy(history, ({ input }) => model.part?.(input) ?? '');
-  const bad = [...parts].filter(([, part]) => !explained(model, part)).map(([name]) => name);
+  const bad = [...parts].filter(([, part]) => !hasValidOrder(model, part)).map(([name]) => name);
   expect(found.verdict).toBe(bad.length === 0 ? 'ok' : 'violation');
   if (found.verdict === 'violation') {
     const { part, prefix, blocked } = found.violation;
@@ -82,8 +82,8 @@ function judgesLikeEveryOrder<S, I, O>(model: SequentialModel<S, I, O>, history:
     // The shortest: with its last return it cannot be explained, with that one still open it can.
     const end = blocked.returned!.at;
     expect(prefix).toContainEqual(blocked);
-    expect(explained(model, prefix)).toBe(false);
-    expect(explained(model, until(parts.get(part)!, end - 1))).toBe(true);
+    expect(hasValidOrder(model, prefix)).toBe(false);
+    expect(hasValidOrder(model, until(parts.get(part)!, end - 1))).toBe(true);
     let state: S | undefined = model.initial;
     for (const each of found.violation.explained) state = model.step(state!, each.input, each.returned?.output ?? null);
     expect(model.identity(state!)).toBe(found.violation.state);
@@ -98,7 +98,7 @@ function judgesLikeEveryOrder<S, I, O>(model: SequentialModel<S, I, O>, history:
 }
 
 describe('linearizability', () => {
-  it('finds that a read of an old value after the write returned fits no order', () => {
+  it('detects a stale read after a completed write', () => {
     expect(checkLinearizability(casRegister, [write(0, 1, 5), read(2, 3, 5)]).verdict).toBe('ok');
     const found = checkLinearizability(casRegister, [write(0, 1, 5), read(2, 3, null), read(4, 5, 5)]);
     expect(found).toMatchObject({ verdict: 'violation', violation: { blocked: read(2, 3, null), prefix: [{}, {}] } });
@@ -115,21 +115,21 @@ describe('linearizability', () => {
     expect(checkLinearizability(casRegister, [write(0, 1, 5), read(1, 2, null)]).verdict).toBe('ok');
   });
 
-  it('judges registers as the trial of every order does, and names the shortest beginning that fails', () => {
+  it('matches a brute-force check on registers, and reports the shortest failing prefix', () => {
     const verdicts = new Set<string>();
     const history = fc.array(registerOperation, { maxLength: 6 });
     fc.assert(
-      fc.property(history, (each) => void verdicts.add(judgesLikeEveryOrder(casRegister, each))),
+      fc.property(history, (each) => void verdicts.add(expectMatchesBruteForce(casRegister, each))),
       { seed: 4, numRuns: 1_000 },
     );
     expect(verdicts).toEqual(new Set(['ok', 'violation']));
   });
 
-  it('judges keys one by one as the trial of every order does', () => {
+  it('matches a brute-force check on key-value histories', () => {
     const verdicts = new Set<string>();
     const history = fc.array(kvOperation, { maxLength: 8 });
     fc.assert(
-      fc.property(history, (each) => void verdicts.add(judgesLikeEveryOrder(keyValue, each))),
+      fc.property(history, (each) => void verdicts.add(expectMatchesBruteForce(keyValue, each))),
       { seed: 4, numRuns: 1_000 },
     );
     expect(verdicts).toEqual(new Set(['ok', 'violation']));
@@ -159,7 +159,7 @@ describe('linearizability', () => {
     });
   });
 
-  it('tells a person what could not follow what', () => {
+  it('explains which operations cannot be ordered', () => {
     const found = checkLinearizability(casRegister, [write(0, 1, 5), write(2, null, 6), read(3, 4, 9)]);
     if (found.verdict !== 'violation') throw new Error(found.verdict);
     expect(explainViolation(found.violation)).toBe(
@@ -185,7 +185,7 @@ describe('linearizability', () => {
     expect(bad).toMatchObject({ verdict: 'violation', violation: { part: 'b' } });
   });
 
-  it('keeps a write of an equal value for later, where it is not equal any more', () => {
+  it('can order a write of the current value after a concurrent append', () => {
     const [a, b, both] = [
       { at: 0, output: '' },
       { at: 1, output: '' },

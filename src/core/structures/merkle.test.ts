@@ -60,7 +60,7 @@ const log = logOf(MOST);
 const rootAt = (size: number): Uint8Array => merkleRoot(size, log.read, sha256);
 
 describe('a Merkle log', () => {
-  it('has the root of the definition at every size, while it grows, from stored nodes, and continued from its peaks', () => {
+  it('matches the reference root at every size, also when restored from stored nodes or peaks', () => {
     for (let size = 0; size <= MOST; size++) {
       const wanted = hex(rootByDefinition(log.leaves.slice(0, size)));
       expect(log.roots[size]).toBe(wanted);
@@ -71,7 +71,7 @@ describe('a Merkle log', () => {
     }
   });
 
-  it('is the same log when leaves come many at a time, wherever it stood', () => {
+  it('is the same whether leaves are appended singly or in batches', () => {
     const hashEach = (rows: Uint8Array, width: number): Uint8Array =>
       concat(...Array.from({ length: rows.length / width }, (_, i) => sha256(rows.subarray(i * width, (i + 1) * width))));
     for (let before = 0; before <= MOST; before++) {
@@ -86,7 +86,7 @@ describe('a Merkle log', () => {
     }
   });
 
-  it('proves every leaf of every size and every earlier log, and both proofs are refused for anything else', () => {
+  it('gives inclusion and consistency proofs that verify only for the right inputs', () => {
     for (let size = 1; size <= MOST; size++) {
       for (let index = 0; index < size; index++) {
         const path = inclusionPath(index, size, log.read, sha256);
@@ -129,7 +129,7 @@ describe('a Merkle log', () => {
     expect(log.reads() - before).toBeLessThanOrEqual(2 * Math.ceil(Math.log2(MOST)));
   });
 
-  it('says that there is no such leaf, and refuses sizes that are no counts', () => {
+  it('rejects a missing leaf and an invalid size', () => {
     expect(() => inclusionPath(3, 3, log.read, sha256)).toThrow('no leaf 3 in a log of 3');
     expect(() => consistencyPath(0, 3, log.read, sha256)).toThrow('cannot extend one of 0');
     const [leaf, root] = [log.leaves[0]!, rootAt(1)];

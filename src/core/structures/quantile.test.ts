@@ -49,7 +49,7 @@ describe('a quantile sketch', () => {
     );
   });
 
-  it('counts what is above its largest value as that, and says how many', () => {
+  it('clamps values above its maximum and counts them', () => {
     const sketch = new QuantileSketch(4, 10);
     sketch.add(5_000, 3);
     expect([sketch.quantile(1_000_000), sketch.clamped, sketch.count]).toEqual([1_023, 3, 3]);

@@ -7,7 +7,7 @@ const POLICY = { baseMs: 100, capMs: 1_000, triesMax: 5 };
 const FAILURE: FailedTry = { failures: 1, now: 0, deadline: Infinity, retryAfterMs: null };
 
 describe('retries', () => {
-  it('wait anywhere from nothing to a bound that doubles up to its cap', () => {
+  it('wait between zero and a bound that doubles up to a cap', () => {
     const unit = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
     fc.assert(
       fc.property(
@@ -26,7 +26,7 @@ describe('retries', () => {
     expect([0, 1, 2, 3, 9].map((n) => fullJitter(n, 100, 1000, 0.999999))).toEqual([100, 200, 400, 800, 1000]);
   });
 
-  it('spread evenly over the whole bound, and the same seed gives the same waits', () => {
+  it('have uniform jitter that is deterministic for a seed', () => {
     const waits = (): number[] => {
       const random = seededRandom('spread');
       return Array.from({ length: 4_000 }, () => {
@@ -40,7 +40,7 @@ describe('retries', () => {
     expect(waits()).toEqual(waits());
   });
 
-  it('end with their tries, before the deadline and with the budget, and say which', () => {
+  it('stop at the attempt limit, the deadline or the budget, and report which', () => {
     const random = seededRandom('ends');
     expect(nextRetry(POLICY, { ...FAILURE, failures: 5 }, random)).toEqual({ ok: false, reason: 'tries' });
     const atOnce = { ...POLICY, baseMs: 0 };
@@ -51,7 +51,7 @@ describe('retries', () => {
     expect(nextRetry(POLICY, FAILURE, random, empty)).toEqual({ ok: false, reason: 'budget' });
   });
 
-  it('never come before the other side asked for, nor at or after the deadline, and then cost no budget', () => {
+  it('respect the requested delay, and spend no budget if it reaches the deadline', () => {
     fc.assert(
       fc.property(
         fc.nat(2_000),
@@ -72,7 +72,7 @@ describe('retries', () => {
     );
   });
 
-  it('stay a tenth of the calls when everything fails', () => {
+  it('are limited to a tenth of the calls when everything fails', () => {
     const budget = new RetryBudget(100, 10);
     let retries = 0;
     for (let call = 0; call < 10_000; call++) {

@@ -28,7 +28,7 @@ function cellsNeeded(a: RibltSketch, b: RibltSketch): number {
 }
 
 describe('rateless reconciliation', () => {
-  it('finds exactly what each side has alone, whatever the sets share', () => {
+  it('finds exactly the symmetric difference of two sets', () => {
     for (const [common, mine, theirs] of [
       [0, 0, 0],
       [1000, 0, 0],
@@ -46,14 +46,14 @@ describe('rateless reconciliation', () => {
     }
   });
 
-  it('needs at most 1.6 cells a difference where there are hundreds', () => {
+  it('needs at most 1.6 cells per difference for hundreds of differences', () => {
     for (const differences of [300, 1000]) {
       const { a, b } = pair(`d${differences}`, 2000, differences / 2, differences / 2);
       expect(cellsNeeded(a, b) / differences).toBeLessThan(1.6);
     }
   });
 
-  it('is the same after items came and went as if they had never been', () => {
+  it('is unchanged by adding and then removing items', () => {
     const { a, onlyA } = pair('gone', 500, 200, 0);
     const { a: never } = pair('gone', 500, 0, 0);
     for (const item of onlyA) a.remove(...item);
@@ -66,7 +66,7 @@ describe('rateless reconciliation', () => {
     expect([...a.encode(10), ...a.encode(50, 10)]).toEqual([...a.encode(50)]);
   });
 
-  it('answers to any bytes in bounded work and never finds more items than cells', () => {
+  it('decodes arbitrary bytes in bounded work, and never finds more items than cells', () => {
     const random = seededRandom('hostile');
     const { a, b } = pair('hostile', 50, 10, 10);
     let undecoded = 0;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SlidingCounts } from './sliding-counts.ts';
 
 describe('sliding counts', () => {
-  it('are what counting the buckets of a list gives', () => {
+  it('match a naive count per bucket', () => {
     const event = fc.tuple(fc.oneof(fc.nat(15), fc.nat(150)), fc.nat(1), fc.nat(3));
     fc.assert(
       fc.property(
@@ -28,7 +28,7 @@ describe('sliding counts', () => {
     );
   });
 
-  it('count an event before the newest time into the newest bucket', () => {
+  it('put an out-of-order event into the newest bucket', () => {
     const counts = new SlidingCounts(1, 2, 10);
     counts.add(0, 25);
     counts.add(0, 3);

@@ -11,7 +11,7 @@ function fired(wheel: TimingWheel, now: number): [number, number][] {
 }
 
 describe('a timing wheel', () => {
-  it('fires by time and then by arming, as a sorted list does, however far and however long it slept', () => {
+  it('fires in order of deadline and then insertion, for any delay', () => {
     const delay = fc.oneof(fc.nat(3), fc.nat(300), fc.nat(70_000), fc.nat(20_000_000), fc.nat(10_000_000_000));
     const command = fc.tuple(fc.constantFrom('arm', 'arm', 'cancel', 'advance'), fc.nat(9), delay);
     fc.assert(
@@ -53,7 +53,7 @@ describe('a timing wheel', () => {
     expect(fired(wheel, ORIGIN + 11)).toEqual([[0, 11]]);
   });
 
-  it('lets what fires cancel others of the same moment and arm itself for later, without an endless turn', () => {
+  it('lets a callback cancel timers of the same instant and re-arm itself without looping', () => {
     const wheel = new TimingWheel(3, ORIGIN);
     for (const timer of [0, 1, 2]) wheel.arm(timer, ORIGIN + 5);
     const seen: number[] = [];

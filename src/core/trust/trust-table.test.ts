@@ -24,25 +24,25 @@ const evidence = (rater: string, claim: string, holds: boolean, daysAgo = 0, aut
   at: NOW - daysAgo * DAY,
 });
 
-function book(all: readonly Evidence[]): Reputation {
+function buildReputation(all: readonly Evidence[]): Reputation {
   const counted = new Reputation();
   for (const [i, each] of all.entries()) counted.set(`${i}`, each);
   return counted;
 }
 
 describe('reputation', () => {
-  it('rises with what held, falls faster with what did not, and fades back to where everybody begins', () => {
-    const of = (...all: readonly Evidence[]): number => book(all).scores(rules, NOW).get('ann')!;
+  it('rises with confirmed claims, falls faster with refuted ones and decays to the initial score', () => {
+    const of = (...all: readonly Evidence[]): number => buildReputation(all).scores(rules, NOW).get('ann')!;
     expect(of(evidence('bob', '1', true))).toBe(550);
     expect(of(evidence('bob', '1', false))).toBe(300);
     expect(of(evidence('bob', '1', false, 1))).toBe(320);
     expect(of(evidence('bob', '1', false, 100))).toBe(500);
   });
 
-  it('counts a rater once for a claim, with the latest word, and nobody for himself', () => {
+  it("counts only a rater's latest rating of a claim, and ignores self-ratings", () => {
     const again = [evidence('bob', '1', true, 2), evidence('bob', '1', true, 1), evidence('bob', '1', false)];
-    expect(book(again).scores(rules, NOW).get('ann')).toBe(300);
-    expect(book([evidence('ann', '1', true)]).scores(rules, NOW).size).toBe(0);
+    expect(buildReputation(again).scores(rules, NOW).get('ann')).toBe(300);
+    expect(buildReputation([evidence('ann', '1', true)]).scores(rules, NOW).size).toBe(0);
   });
 
   it('is the same in every order in which evidence arrives', () => {
@@ -58,13 +58,13 @@ describe('reputation', () => {
       fc.property(fc.array(any, { maxLength: 20 }), fc.nat(), (all, seed) => {
         const order = all.map((each) => [seededRandom(`${seed}/${JSON.stringify(each)}`).below(1000), each] as const);
         const shuffled = order.toSorted(([a], [b]) => a - b).map(([, each]) => each);
-        const sorted = (of: readonly Evidence[]): unknown => [...book(of).scores(rules, NOW)].map(String).toSorted();
+        const sorted = (of: readonly Evidence[]): unknown => [...buildReputation(of).scores(rules, NOW)].map(String).toSorted();
         expect(sorted(shuffled)).toEqual(sorted(all));
       }),
     );
   });
 
-  it('is the same whether evidence was counted as it came and went, or all that is left at once', () => {
+  it('is the same whether computed incrementally or from scratch', () => {
     const random = seededRandom('evidence that comes and goes');
     const counted = new Reputation();
     const left = new Map<string, Evidence>();
@@ -80,13 +80,13 @@ describe('reputation', () => {
       }
       for (const each of step % 10 === 0 ? [rules, hours] : []) {
         const sorted = (of: Reputation) => [...of.scores(each, NOW)].map(String).toSorted();
-        expect(sorted(counted)).toEqual(sorted(book([...left.values()])));
+        expect(sorted(counted)).toEqual(sorted(buildReputation([...left.values()])));
       }
     }
   });
 });
 
-describe('trust in strangers', () => {
+describe('transitive trust', () => {
   const vouches = [
     { from: 'me', to: 'ann', trust: 900 },
     { from: 'me', to: 'bob', trust: 300 },
@@ -96,13 +96,13 @@ describe('trust in strangers', () => {
     { from: 'fay', to: 'gus', trust: 1000 },
   ];
 
-  it('is that of the best path, less with every hop, and ends at the limit', () => {
+  it('follows the best path and decays with each hop, up to the hop limit', () => {
     const trust = transitiveTrust('me', vouches, { decay: 500, hops: 2 });
     expect([trust.get('ann'), trust.get('cid'), trust.get('dan')]).toEqual([900, 360, undefined]);
     expect(transitiveTrust('me', vouches, { decay: 500, hops: 3 }).get('dan')).toBe(180);
   });
 
-  it('does not grow with the number of those who vouch, and reaches nobody whom no path reaches', () => {
+  it('does not grow with the number of endorsers, and needs a path', () => {
     const crowd = Array.from({ length: 100 }, (_, i) => [
       { from: 'bob', to: `puppet${i}`, trust: 1000 },
       { from: `puppet${i}`, to: 'eve', trust: 1000 },
@@ -130,7 +130,7 @@ describe('EigenTrust', () => {
   });
 });
 
-describe('what a word is worth', () => {
+describe('confidence in a claim', () => {
   const word = { author: 'ann', confidence: 800, authority: 1000, trust: 500 };
 
   it('is limited by the weakest source, however sure its author is', () => {
@@ -138,26 +138,32 @@ describe('what a word is worth', () => {
     expect(effectiveConfidence([{ ...word, authority: 200 }])).toBe(100);
   });
 
-  it('grows with independent authors and not with one who repeats himself', () => {
+  it('grows with independent authors, but not with repetition by one author', () => {
     expect(effectiveConfidence([word])).toBe(400);
     expect(effectiveConfidence([word, word])).toBe(400);
     expect(effectiveConfidence([word, { ...word, author: 'bob' }])).toBe(640);
   });
 
-  it('comes from one table for every model, in which the reader trusts himself', () => {
-    const basis = { viewer: 'me', evidence: book([evidence('bob', '1', false)]), readable: () => true, vouches: [], now: NOW };
+  it('uses one trust table for every trust model, in which readers trust themselves', () => {
+    const basis = {
+      viewer: 'me',
+      evidence: buildReputation([evidence('bob', '1', false)]),
+      readable: () => true,
+      vouches: [],
+      now: NOW,
+    };
     expect(trustTable({ model: 'uniform', trust: 800 }, basis)).toEqual({ '*': 800, me: 1000 });
     expect(trustTable({ model: 'per-agent', agents: { ann: 1 }, otherwise: 2 }, basis)).toEqual({ '*': 2, ann: 1, me: 1000 });
     expect(trustTable(DEFAULT_TRUST, basis)).toEqual({ '*': 666, ann: 466, me: 1000 });
     expect(trustTable({ model: 'transitive', decay: 500, hops: 2 }, basis)).toEqual({ '*': 0, me: 1000 });
   });
 
-  it('names the least trusted where there are too many for a table that goes with every question', () => {
+  it('keeps the least trusted authors when the trust table exceeds its size limit', () => {
     const liars = Array.from({ length: 1000 }, (_, i) => evidence('bob', `${i}`, false, 0, `liar${i}`));
     const others = Array.from({ length: 1000 }, (_, i) => evidence('bob', `fine ${i}`, true, 0, `other${i}`));
     const table = trustTable(rules, {
       viewer: 'me',
-      evidence: book([...others, ...liars]),
+      evidence: buildReputation([...others, ...liars]),
       readable: () => true,
       vouches: [],
       now: NOW,

@@ -29,7 +29,7 @@ describe('mergeDescription', () => {
       'Fix $& both',
       ['Cost: $2', '---', 'An earlier description, as edited:', 'Cost: $1, too much'],
     ],
-  ])('updates %s, loses nothing of a person, and changes nothing when repeated', (_, existing, title, lines) => {
+  ])("updates %s idempotently and keeps the user's text", (_, existing, title, lines) => {
     const merged = mergeDescription(existing, draft);
     expect([merged.title, visible(merged.body)]).toEqual([title, lines]);
     expect(mergeDescription(merged, draft)).toEqual(merged);

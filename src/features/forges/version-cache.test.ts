@@ -23,7 +23,7 @@ function setUp() {
 }
 
 describe('VersionCache', () => {
-  it('reads 30 items in an idle poll, every waiting one within 5 polls, and all within 40', async () => {
+  it('reads 30 items per idle poll, each waiting item within 5 polls and all items within 40', async () => {
     const { poll } = setUp();
     expect(await poll()).toHaveLength(500);
     const polls: number[][] = [];
@@ -33,14 +33,14 @@ describe('VersionCache', () => {
     expect(new Set(polls.flat()).size).toBe(500);
   });
 
-  it('reads at once what changed, and what waited for an item that left the list', async () => {
+  it('rereads at once an item that changed, or whose blocker left the list', async () => {
     const { items, poll } = setUp();
     await poll();
     items[400].updated_at = new Date(1000).toISOString();
     expect(await poll(items.slice(0, -1))).toEqual(expect.arrayContaining([400, ...Array(100).keys()]));
   });
 
-  it('reads again what it read within the second of its change', async () => {
+  it('rereads an item that it read in the same second as its change', async () => {
     const { items, poll } = setUp();
     await poll(items, 0);
     expect([(await poll()).length, (await poll()).length]).toEqual([500, 30]);

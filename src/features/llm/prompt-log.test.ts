@@ -49,7 +49,7 @@ it('says what it leaves out of a long prompt', () => {
   expect(text).toMatch(/48 of the messages.*4000 more characters/);
 });
 
-it('records instructions with their places, and again only when they change', () => {
+it('records instructions with their positions, and again only when they change', () => {
   const log = new PromptLog({});
   const prompt = [system('first'), user('old'), system('second')];
   const next = (...items) => log.next('small', (prompt.push(...items), prompt))(true);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Register } from '../../core/ports/index.ts';
 import { underClaim } from './claims.ts';
 
-it('a claim that is over leaves nothing with its shard', async () => {
+it('a released claim leaves no abort listener on its shard', async () => {
   const free: Register = {
     watch: () => () => {},
     read: (_key, done) => queueMicrotask(() => done(null, null)),

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatActivityResult } from './input-text.ts';
 
-describe('what an activity of a run came to', () => {
+describe("the outcome of a run's activity", () => {
   it.each([
     [{ exitCode: 0, machine: 'attic' }, 'exit 0, on attic'],
     [{ ok: true, commit: 'f'.repeat(40), tree: 'e'.repeat(40) }, `commit ${'f'.repeat(12)}`],
@@ -10,7 +10,7 @@ describe('what an activity of a run came to', () => {
     [{ ok: false, found: 'f'.repeat(40), landed: 0 }, 'the branch had moved'],
     [{ violations: [{ rule: 'test-failed', detail: 'npm test: lex' }], failure: 'advice' }, 'test-failed: npm test: lex'],
     [null, ''],
-  ])('is said in words: %j', (value, words) => {
+  ])('is shown as readable text: %j', (value, words) => {
     expect(formatActivityResult(value)).toBe(words);
   });
 });

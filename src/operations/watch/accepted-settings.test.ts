@@ -16,7 +16,7 @@ it.for([
   { watch: { people: ['owner', 'colleague'], merge: 'approved', label: 'agent' } },
   { sandbox: { read: [] } },
   { limits: { cost: 0.5, 'cost-day': 10, agents: 2, run: { memory: '512M' }, each: { cost: 1 } } },
-])('the team decides %j', (change) => {
+])("applies the settings change %j without the operator's approval", (change) => {
   const proposed = { ...ACCEPTED, ...change };
   expect(withinAccepted(proposed, ACCEPTED, 20)).toEqual(proposed);
 });
@@ -35,7 +35,7 @@ it.for([
   ['watch.tickets', { watch: { people: ['owner'], tickets: '../notes.md' } }],
   ['watch.base', { watch: { people: ['owner'], base: 'other' } }],
   ['scopes', { scopes: [] }],
-])('%s waits for the operator', ([key, change]) => {
+])("a change to %s waits for the operator's approval", ([key, change]) => {
   const proposed = { ...ACCEPTED, ...change };
   const applied = withinAccepted(proposed, ACCEPTED, 10);
   expect([applied, changedKeys(applied, proposed)]).toEqual([ACCEPTED, [key]]);

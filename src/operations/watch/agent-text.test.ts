@@ -34,7 +34,7 @@ test.for([1, 5, 40])('the agent gets the error of each of %i failed jobs, and no
   expect(reply.text).not.toContain('clean-up');
 });
 
-test('the context of a thread never exceeds its room', () => {
+test('the context of a review thread never exceeds its size limit', () => {
   const fits = fc.property(text, text, fc.integer({ min: 0, max: 8000 }), (hunk, earlier, charsMax) => {
     const remarks = [earlier, 'Why'].map((said) => ({ by: 'ann', text: said, thread: 't', hunk, unread: 1 }));
     const context = threadContext(remarks[1], remarks, charsMax);

@@ -65,7 +65,7 @@ test.for([
   expect(parseComment(comment, account)).toEqual({ command: null, text: comment, address });
 });
 
-test('a command is always removed from the text, so reading the rest ends', () => {
+test('parsing always removes the command from the text, so that repeated parsing terminates', () => {
   const word = fc.constantFrom('/skein', 'retry', 'approve', 'budget', '5', '@bot', '`', '```', '>', ' ', '\n', '\r\n', 'x');
   const isShorter = fc.property(fc.string({ unit: word, maxLength: 30, size: 'max' }), (comment) => {
     const { command, text } = parseComment(comment, 'bot');

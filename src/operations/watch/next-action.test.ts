@@ -21,11 +21,11 @@ const verdict = {
 };
 const held = { verdict: { ...verdict, state: 'held', heldChange: HELD } };
 const check = (state, name = 'ci') => ({ name, state, summary: '', url: '' });
-const said = (id, text, more = {}) => ({ id, at: Number(id), text, authors: ['Owner'], ...more });
-const inThread = (id, thread, text = 'Why', more = {}) => said(id, text, { path: 'a.ts', line: 3, thread, ...more });
-const edited = said('1', '@bot wait', { authors: ['owner', ''] });
-const approved = said('5', 'Fine', { review: 'approved', commit: HEAD });
-const objected = (by, more = {}) => said('1', '', { review: 'changes-requested', authors: [by], ...more });
+const userComment = (id, text, more = {}) => ({ id, at: Number(id), text, authors: ['Owner'], ...more });
+const inThread = (id, thread, text = 'Why', more = {}) => userComment(id, text, { path: 'a.ts', line: 3, thread, ...more });
+const edited = userComment('1', '@bot wait', { authors: ['owner', ''] });
+const approved = userComment('5', 'Fine', { review: 'approved', commit: HEAD });
+const objected = (by, more = {}) => userComment('1', '', { review: 'changes-requested', authors: [by], ...more });
 const seen = { head: HEAD, base: 'main', since: NOW, checks: [], expected: [], approvals: {}, approvalsOfEarlierBase: [] };
 const expectsCi = (minutes) => ({ seen: { ...seen, since: NOW - minutes * 60_000, expected: ['ci'] } });
 
@@ -79,13 +79,13 @@ test.for([
   ['merging switched off', { merge: false }, 'wait: in-review'],
   ['a new blocker', { ticket: { blockers: ['9'] } }, 'wait: the tickets that block it: 9'],
   ['a draft', { pull: { isDraft: true } }, 'wait: the pull request to be marked as ready'],
-  ['a merge by a person', { pull: { state: 'merged' }, ticket: { isActive: false } }, 'finish'],
+  ['a merge by a user', { pull: { state: 'merged' }, ticket: { isActive: false } }, 'finish'],
   ['a closed pull request', { pull: { state: 'closed' } }, 'wait: declined'],
   ['a closed pull request during a round', { pull: { state: 'closed' }, state: { round: {} } }, 'cancel-round'],
   ['a pull request that a stranger reopened', { pull: { reopenedBy: 'stranger' } }, 'wait: declined'],
   ['a ticket that a stranger reopened', { ticket: { reopenedBy: 'stranger' } }, 'stop'],
   ["a stranger's label on a reopened ticket", { ticket: { labelledBy: 'stranger', reopenedBy: 'owner' } }, 'stop'],
-  ['a ticket that a named person reopened', { ticket: { reopenedBy: 'Second' } }, 'merge'],
+  ['a ticket that an authorised user reopened', { ticket: { reopenedBy: 'Second' } }, 'merge'],
 
   ['CI that has not reported', checks(), 'wait: a passing CI check or an approving review'],
   ['skipped CI', checks(check('skipped')), 'wait: a passing CI check or an approving review, because CI was skipped'],
@@ -117,8 +117,8 @@ test.for([
   ['a new conflict', { pull: { hasConflict: true } }, 'round: a conflict with main'],
   ['a conflict that stayed', { pull: { hasConflict: true }, handled: { conflictHead: HEAD } }, 'wait: a conflict'],
   ['an earlier commit on the forge', { pull: { head: OLD } }, 'wait: the forge to show'],
-  ["a person's commit", { pull: { head: 'theirs' }, branch: { head: 'theirs' } }, 'round: a push by someone else'],
-  ["a person's commit that the forge does not show yet", { branch: { head: 'theirs' } }, 'round: a push by someone else'],
+  ["a user's commit", { pull: { head: 'theirs' }, branch: { head: 'theirs' } }, 'round: a push by someone else'],
+  ["a user's commit that the forge does not show yet", { branch: { head: 'theirs' } }, 'round: a push by someone else'],
   ['a base that has moved', { branch: { isBehind: true } }, 'round: an update from main'],
   ['a new base that has moved', { pull: { base: 'release' }, branch: { isBehind: true } }, 'round: an update from release'],
   [
@@ -155,7 +155,7 @@ test.for([
   ],
 
   ['a request for changes that was withdrawn', comments(objected('Owner'), approved), 'merge'],
-  ["another person's request for changes", comments(objected('second'), approved), 'wait: the approval of everyone'],
+  ["another user's request for changes", comments(objected('second'), approved), 'wait: the approval of everyone'],
   [
     "another writer's request for changes",
     comments(objected('writer', { isFromWriter: true })),
@@ -189,7 +189,7 @@ test.for([
   ],
   ['commits that someone else pushed', { state: { verdict: { ...verdict, hasPushes: true } } }, 'wait: an approving review'],
   [
-    'such commits, approved but not checked against the base',
+    'foreign commits, approved but not checked against the base',
     { ...comments(approved), state: { verdict: { ...verdict, hasPushes: true, isUnchecked: true } } },
     'round: an update from main',
   ],
@@ -202,12 +202,12 @@ test.for([
   ],
   ['an approval after a question', { ...comments(approved), state: { reply: { text: 'Which?', askedAt: 1 } } }, 'merge'],
   [
-    'an answer after people have emptied the branch',
+    'an answer after users have emptied the branch',
     { ...comments(approved), state: { verdict: { ...verdict, state: 'needs-input', commit: null, branchHead: HEAD } } },
     'wait: needs-input',
   ],
   [
-    'failed CI after people have emptied the branch',
+    'failed CI after users have emptied the branch',
     { ...checks(check('failed')), state: { verdict: { ...verdict, state: 'needs-input', commit: null, branchHead: HEAD } } },
     'wait: needs-input',
   ],
@@ -240,7 +240,7 @@ test.for([
   ],
   ['a failure that outlasts the fix', checks(audit('failed', 'fixed')), 'round: failed CI'],
   ['merge commits where the forge rebases', withMerges, 'round: an update'],
-  ['merge commits where people merge by rebasing', { ...withMerges, merge: false }, 'round: a rebase onto main'],
+  ['merge commits where users merge by rebasing', { ...withMerges, merge: false }, 'round: a rebase onto main'],
   [
     'a repair that a rebase would drop',
     { ...withMerges, branch: { hasMerges: true, hasEditedMerge: true }, handled: { update: `${HEAD} ${HEAD} base` } },
@@ -248,7 +248,7 @@ test.for([
   ],
   ['merge commits that could not be removed', { ...withMerges, handled: { update: `${HEAD} ${HEAD} base` } }, 'merge'],
   [
-    "a conflict of people's commits where the forge rebases",
+    "a conflict of users' commits where the forge rebases",
     {
       pull: { mergesByRebase: true, hasConflict: true },
       branch: { mergesCleanly: false },
@@ -260,35 +260,47 @@ test.for([
   ['a merge queue that the client cannot use', { pull: { mergeQueue: 'required' }, ...behind }, 'round: an update'],
   ['a required merge queue', { pull: { mergeQueue: 'required' } }, 'merge'],
   ["a pull request in the forge's queue", { pull: { mergeQueue: 'queued' }, state: { enqueuedHead: HEAD } }, "wait: the forge's"],
-  ['one that was removed from it', { pull: { mergeQueue: 'required' }, state: { enqueuedHead: HEAD } }, 'wait: a person'],
   [
-    'an objection in it',
+    "a pull request that was removed from the forge's queue",
+    { pull: { mergeQueue: 'required' }, state: { enqueuedHead: HEAD } },
+    'wait: a person',
+  ],
+  [
+    "an objection to a pull request in the forge's queue",
     { pull: { mergeQueue: 'queued', comments: [objected('owner')] }, state: { enqueuedHead: HEAD } },
     'dequeue',
   ],
   [
-    'a comment on one that a person added',
+    'a comment on a pull request that a user queued',
     { pull: { mergeQueue: 'queued', comments: [inThread('1', 't')] } },
     "wait: the forge's",
   ],
 
-  ['thanks and an approval', { merge: 'approved', ...comments(said('1', 'Thanks, looks good!'), approved) }, 'merge'],
-  ['a plain comment, if all are sent', { comments: 'all', ...comments(said('1', 'Wait')) }, 'round: a comment by Owner'],
-  ['a plain comment after a question', { ...comments(said('1', 'B')), state: { shown: 'needs-input-1' } }, 'round: a comment'],
-  ['a comment on the ticket', { ticket: { comments: [said('1', 'Wait')] } }, 'round: a comment'],
-  ['a mention', comments(said('1', 'Wait, @Bot')), 'round: a comment'],
+  ['thanks and an approval', { merge: 'approved', ...comments(userComment('1', 'Thanks, looks good!'), approved) }, 'merge'],
+  ['a plain comment, if all are sent', { comments: 'all', ...comments(userComment('1', 'Wait')) }, 'round: a comment by Owner'],
+  [
+    'a plain comment after a question',
+    { ...comments(userComment('1', 'B')), state: { shown: 'needs-input-1' } },
+    'round: a comment',
+  ],
+  ['a comment on the ticket', { ticket: { comments: [userComment('1', 'Wait')] } }, 'round: a comment'],
+  ['a mention', comments(userComment('1', 'Wait, @Bot')), 'round: a comment'],
   ['a mention in an approval', comments({ ...approved, text: 'Thanks @bot' }), 'merge'],
   ['a line comment', comments(inThread('1', 't')), 'round: a line comment'],
   ['an edit of the ticket', { ticket: { text: 'Now' } }, 'round: an edit of the ticket'],
   [
     'an unread comment after the last round',
-    { ...comments(said('1', '@bot wait')), state: { feedbackRounds: 2 } },
+    { ...comments(userComment('1', '@bot wait')), state: { feedbackRounds: 2 } },
     'wait: paused',
   ],
   ['a comment that a stranger edited', comments({ ...edited, authors: ['owner', 'stranger'] }), 'post: the comment of `owner`'],
   ['chat that a stranger edited', comments({ ...edited, text: 'Thanks' }), 'merge'],
   ['an edited comment that was reported', { ...comments(edited), handled: { remarks: ['1/withheld'] } }, 'wait: a new comment'],
-  ['an approval after that', { ...comments(edited, approved), handled: { remarks: ['1/withheld'] } }, 'merge'],
+  [
+    'an approval after an edited comment was reported',
+    { ...comments(edited, approved), handled: { remarks: ['1/withheld'] } },
+    'merge',
+  ],
   ['an edit of a comment that the agent has', { ...comments(edited), handled: { remarks: ['1'] } }, 'merge'],
   [
     'an edited request for changes',
@@ -298,54 +310,58 @@ test.for([
   ["a stranger's edited comment", comments({ ...edited, authors: ['stranger', ''] }), 'merge'],
   ['a description that a stranger edited', { ticket: { text: 'Other', authors: ['owner', ''] } }, 'post: the current title'],
   ['an unchanged description that a stranger could edit', { ticket: { authors: ['owner', 'stranger'] } }, 'merge'],
-  ['a comment that is too long', comments(said('1', `@bot ${'x'.repeat(8000)}`)), 'post: a message of `Owner` was not given'],
+  [
+    'a comment that is too long',
+    comments(userComment('1', `@bot ${'x'.repeat(8000)}`)),
+    'post: a message of `Owner` was not given',
+  ],
 
   [
     'an approval that names no change',
-    { state: held, ...comments(said('1', '/skein approve')) },
+    { state: held, ...comments(userComment('1', '/skein approve')) },
     'post: an approval has to name',
   ],
   [
     'an approval of another change',
-    { state: held, ...comments(said('1', '/skein approve ccccccc')) },
+    { state: held, ...comments(userComment('1', '/skein approve ccccccc')) },
     'post: an approval has to',
   ],
-  ['an approval when nothing is held', comments(said('1', '/skein approve bbbbbbb')), 'post: no change is held'],
-  ['a rejection', { state: held, ...comments(said('1', '/skein reject')) }, 'round: a rejection by Owner'],
+  ['an approval when nothing is held', comments(userComment('1', '/skein approve bbbbbbb')), 'post: no change is held'],
+  ['a rejection', { state: held, ...comments(userComment('1', '/skein reject')) }, 'round: a rejection by Owner'],
   [
     'a rejection after a failure',
-    { state: { ...held, failure: 'the disk is full' }, ...comments(said('1', '/skein reject')) },
+    { state: { ...held, failure: 'the disk is full' }, ...comments(userComment('1', '/skein reject')) },
     'post: this command has no effect now, because the ticket has failed',
   ],
   [
     'an approval while the pull request is closed',
-    { state: held, pull: { state: 'closed', comments: [said('1', '/skein approve bbbbbbb')] } },
+    { state: held, pull: { state: 'closed', comments: [userComment('1', '/skein approve bbbbbbb')] } },
     'post: this command has no effect now, because the pull request is closed',
   ],
-  ['a command during a round', { state: { round: {} }, ...comments(said('1', '/skein status')) }, 'post: the status is'],
-  ['a mistyped command', comments(said('1', '/skein retyr')), 'post: `retyr` is not a command'],
+  ['a command during a round', { state: { round: {} }, ...comments(userComment('1', '/skein status')) }, 'post: the status is'],
+  ['a mistyped command', comments(userComment('1', '/skein retyr')), 'post: `retyr` is not a command'],
   [
     "a stranger's command",
-    comments(said('1', '/skein retry', { authors: ['stranger'] })),
+    comments(userComment('1', '/skein retry', { authors: ['stranger'] })),
     'post: commands of `stranger` are ignored',
   ],
-])('%s', async ([, changes, expected]) => {
+])('chooses the next action for %s', async ([, changes, expected]) => {
   expect(summary(await decide(changes)).slice(0, expected.length)).toBe(expected);
 });
 
 test('comments that do not fit into one reply follow in the next, in order', async () => {
-  const ticket = { comments: [said('1', 'a'.repeat(5000)), said('2', 'b'.repeat(5000)), said('3', 'c')] };
+  const ticket = { comments: [userComment('1', 'a'.repeat(5000)), userComment('2', 'b'.repeat(5000)), userComment('3', 'c')] };
   expect((await decide({ ticket })).handles.remarks).toEqual(['1']);
   expect((await decide({ ticket, handled: { remarks: ['1'] } })).handles.remarks).toEqual(['2', '3']);
 });
 
 test('an approval that names the held change approves it', async () => {
-  const action = await decide({ state: held, ticket: { comments: [said('1', '`/skein approve BBBBBBB`')] } });
+  const action = await decide({ state: held, ticket: { comments: [userComment('1', '`/skein approve BBBBBBB`')] } });
   expect(action.approve).toEqual({ by: 'Owner', change: HELD });
 });
 
 test('each command of a comment is answered, and only the remaining text goes to the agent', async () => {
-  const changes = comments(said('1', '/skein budget 10\n/skein status\n/skein use a map'));
+  const changes = comments(userComment('1', '/skein budget 10\n/skein status\n/skein use a map'));
   const budget = await decide(changes);
   const status = await decide({ ...changes, handled: budget.handles });
   const round = await decide({ ...changes, handled: { noted: [...budget.handles.noted, ...status.handles.noted] } });
@@ -356,7 +372,7 @@ test('each command of a comment is answered, and only the remaining text goes to
 
 test('a higher budget continues a ticket that has reached its limit', async () => {
   const state = { verdict: { ...verdict, state: 'not-done', isOverBudget: true, costUsd: 5 } };
-  const after = async (text) => (await decide({ state, ...comments(said('1', text)) })).changes;
+  const after = async (text) => (await decide({ state, ...comments(userComment('1', text)) })).changes;
   expect(await after('/skein budget 4')).toEqual({ budgetUsd: 4 });
   const round = await decide({ state: { ...state, ...(await after('/skein budget 8')) } });
   expect(summary(round)).toBe('round: /skein retry');
@@ -364,19 +380,19 @@ test('a higher budget continues a ticket that has reached its limit', async () =
 
 test('a retry gives up on CI only after it has had time to start', async () => {
   const afterRetry = async (minutes) => {
-    const pull = { checks: [], comments: [approved, said('6', '/skein retry')] };
+    const pull = { checks: [], comments: [approved, userComment('6', '/skein retry')] };
     const { changes, handles } = await decide({ pull, state: expectsCi(minutes) });
     return (await decide({ pull, state: { ...expectsCi(minutes), ...changes }, handled: handles })).is;
   };
   expect([await afterRetry(1), await afterRetry(10)]).toEqual(['wait', 'merge']);
 });
 
-test('a conflict that Skein leaves to a person is a request', async () => {
+test('a conflict that Skein does not resolve becomes a request to the user', async () => {
   const { status } = await decide({ pull: { hasConflict: true }, branch: { carriedFrom: ['main'] } });
   expect(status.remedy).toContain('Rebase it');
 });
 
-test('an update is due again if people go back to the commit before it', async () => {
+test('a branch update is due again if users reset the branch to the commit before it', async () => {
   const { handles } = await decide({ branch: { isBehind: true } });
   const updated = withVerdict({ ...NEW_TICKET, verdict }, { handles, isUpdate: true }, { ...verdict, commit: OLD });
   expect(summary(await decide({ branch: { isBehind: true }, handled: updated.handled }))).toMatch(/^round: an update/);
@@ -434,11 +450,11 @@ test('threads are answered only when a held change has landed, and an unchanged 
   expect((await answers([held.verdict, {}]))[0]).toEqual(['first', 'the agent changed nothing.']);
 });
 
-test('a question is left to the status in the last thread, unless another comment comes first', async () => {
+test('posts a question in every thread but the last, which the status covers unless a newer comment exists', async () => {
   const threads = async (later) =>
     (await answers([{ state: 'needs-input', message: 'Which?' }], later)).map(([thread]) => thread);
   expect(await threads([])).toEqual(['first']);
-  expect(await threads([said('4', '@bot also this')])).toEqual(['first', 'second']);
+  expect(await threads([userComment('4', '@bot also this')])).toEqual(['first', 'second']);
 });
 
 test("counts a round without a commit in the status comment, where an agent's text cannot pass for the count", () => {
@@ -464,7 +480,7 @@ test.for([
   expect(second.is).not.toBe('post');
 });
 
-test('a ticket whose CI has not started keeps its place in the queue for ten minutes, and then asks a person', async () => {
+test('a ticket whose CI has not started keeps its place in the queue for ten minutes, and then asks a user', async () => {
   const after = (minutes) => decide({ pull: { checks: [], comments: [approved] }, state: expectsCi(minutes) });
   const status = { state: 'in-review', obstacle: 'CI to report on the latest commit: ci' };
   expect(await after(9)).toEqual({ is: 'wait', status, keepsPlace: true, until: NOW + 60_000 });

@@ -3,7 +3,7 @@ import { observe } from './observation.ts';
 import { remember } from './remember.ts';
 import { NEW_TICKET } from './ticket-state.ts';
 
-const said = (text, ...authors) => ({ id: authors.join(), at: 1, text, authors });
+const userComment = (text, ...authors) => ({ id: authors.join(), at: 1, text, authors });
 const read = (ticket, pull = null) => {
   const fields = { title: 'Fix it', text: '', authors: ['ada'], labelledBy: '', isActive: true, blockers: [], comments: [] };
   const sources = {
@@ -16,15 +16,18 @@ const read = (ticket, pull = null) => {
 };
 
 test.for([
-  [{ comments: [said('Do not /skein retry yet', 'ada'), said('/skein status', 'ada')] }, false, ''],
-  [{ comments: [said('/skein retry', 'eve')] }, false, ''],
-  [{ comments: [said('/skein retry', 'ada', 'eve')] }, false, ''],
-  [{ comments: [said('/skein retry', 'ada'), said('/skein retry', 'eve')] }, true, 'ada'],
-  [{ comments: [said('/skein retry', 'ada')], labelledBy: 'eve' }, false, 'eve'],
-  [{ comments: [said('/skein retry', 'ada')], reopenedBy: 'eve' }, false, 'eve'],
-])("only a named person's retry confirms a label, and only one whose author is unknown (%#)", async ([ticket, isActive, by]) => {
-  expect(await read(ticket)).toMatchObject({ isActive, activation: { by } });
-});
+  [{ comments: [userComment('Do not /skein retry yet', 'ada'), userComment('/skein status', 'ada')] }, false, ''],
+  [{ comments: [userComment('/skein retry', 'eve')] }, false, ''],
+  [{ comments: [userComment('/skein retry', 'ada', 'eve')] }, false, ''],
+  [{ comments: [userComment('/skein retry', 'ada'), userComment('/skein retry', 'eve')] }, true, 'ada'],
+  [{ comments: [userComment('/skein retry', 'ada')], labelledBy: 'eve' }, false, 'eve'],
+  [{ comments: [userComment('/skein retry', 'ada')], reopenedBy: 'eve' }, false, 'eve'],
+])(
+  "only an authorised user's retry confirms a label, and only a label whose author is unknown (%#)",
+  async ([ticket, isActive, by]) => {
+    expect(await read(ticket)).toMatchObject({ isActive, activation: { by } });
+  },
+);
 
 test('the next commit does not wait for a transient check', async () => {
   const checks = [

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { HaltRegister } from '../../runtime/embedded/index.ts';
 import { StagedAgents } from './halt-watch.ts';
 
-it('an agent for which the machine has no room says that it waits, and when it begins', async () => {
+it('an agent that waits for machine capacity reports the wait and its start', async () => {
   const home = mkdtempSync(join(tmpdir(), 'skein-turns-'));
   const register = new HaltRegister({ path: join(home, 'halt.db') });
   let places = 1;

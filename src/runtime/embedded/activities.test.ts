@@ -46,7 +46,7 @@ describe('an activity that is started again after it was cancelled', () => {
   });
 });
 
-describe('an outcome', () => {
+describe("an activity's outcome", () => {
   it('is a failure whatever is thrown', async () => {
     const { proxy, revoke } = Proxy.revocable({}, {});
     revoke();
@@ -57,7 +57,7 @@ describe('an outcome', () => {
     }
   });
 
-  it('fails in words when it is over 1 MiB of JSON', async () => {
+  it('is a failure with a clear message if it exceeds 1 MiB of JSON', async () => {
     const activities = make({ much: async () => 'x'.repeat(1024 * 1024), enough: async () => 'x'.repeat(1024 * 1024 - 2) });
     expect(await run(activities, request('enough'))).toMatchObject({ status: 'done' });
     expect(await run(activities, request('much'))).toEqual({
@@ -67,7 +67,7 @@ describe('an outcome', () => {
     });
   });
 
-  it('fails in words when a record cannot hold it', async () => {
+  it('is a failure with a clear message if it cannot be stored', async () => {
     const activities = make({ nan: async () => ({ ms: NaN }), map: async () => () => 1 });
     expect(await run(activities, request('nan'))).toMatchObject({
       status: 'failed',
@@ -79,7 +79,7 @@ describe('an outcome', () => {
     });
   });
 
-  it("is cancelled when a program was cut off by nobody's fault, and failed to be tried again when it never ran", async () => {
+  it('is cancelled if the supervisor died under its program, and a retryable failure if the program never started', async () => {
     const ended = (how: 'cancelled' | 'not-started'): Exec => {
       const none = { exitCode: null, signalName: null, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0), truncated: false };
       return async () => ({ ...none, ended: how, durationMs: 1, error: 'the warden was killed', retryable: true });
@@ -104,8 +104,8 @@ describe('an outcome', () => {
   });
 });
 
-describe('a function that is told to stop', () => {
-  it('keeps its outcome back until it has stopped', async () => {
+describe('an aborted activity', () => {
+  it('reports its outcome only after it has stopped', async () => {
     const order: string[] = [];
     let stopped: (() => void) | undefined;
     const activities = make({
@@ -127,7 +127,7 @@ describe('a function that is told to stop', () => {
     expect(order).toEqual(['aborted', 'stopped', 'cancelled']);
   });
 
-  it('was told so once: a cancel after the deadline changes nothing', async () => {
+  it('ignores a cancellation after its deadline', async () => {
     const activities: Activities = make({
       tidy: (_payload, { signal }) =>
         new Promise((resolve) => {
@@ -140,7 +140,7 @@ describe('a function that is told to stop', () => {
     expect(await run(activities, request('tidy', 'key', { deadline: Date.now() + 5 }))).toMatchObject({ status: 'timed-out' });
   });
 
-  it('is given up after the grace, with the same outcome, and its slot is free again', async () => {
+  it('is abandoned after the grace period, which frees its slot', async () => {
     const activities = make({ deaf: () => new Promise(() => {}), quick: async () => 1 }, { atOnce: { deaf: 1 }, graceMs: 5 });
     const first = run(activities, request('deaf', 'one'));
     const second = run(activities, request('deaf', 'two'));
@@ -152,8 +152,8 @@ describe('a function that is told to stop', () => {
   });
 });
 
-describe('many of one name', () => {
-  it('run as many at once as their bound says, in the order they were started', async () => {
+describe('activities with the same name', () => {
+  it('run in start order, up to their concurrency limit', async () => {
     let running = 0;
     let most = 0;
     const started: unknown[] = [];

@@ -33,7 +33,7 @@ describe('the embedded clock', () => {
     expect(clock.now()).toBe(1_000_500);
   });
 
-  it('is not put ahead by a machine that stops the thread between two readings', () => {
+  it('does not run ahead when the thread is paused between two readings', () => {
     let stops = 100;
     const stopped = (read: () => number) => (): number => {
       const value = read();

@@ -34,7 +34,7 @@ afterEach(() => {
 });
 
 describe('the seed of a host', () => {
-  it('is drawn once, whole, for its owner alone, with nothing left beside it', () => {
+  it('is generated once and written atomically to an owner-only file', () => {
     const at = directory();
     const id = open(at);
     const before = readFileSync(join(at, 'identity.seed'));
@@ -45,7 +45,7 @@ describe('the seed of a host', () => {
     expect(open(directory())).not.toBe(id);
   });
 
-  it('is not used when others can read it, with what to do', () => {
+  it('is refused with a remedy if other users can read it', () => {
     const at = directory();
     open(at);
     chmodSync(join(at, 'identity.seed'), 0o640);
@@ -53,7 +53,7 @@ describe('the seed of a host', () => {
     expect(errorOf(at).message).toContain('chmod 600');
   });
 
-  it('is not replaced by a new identity when one bit of it is wrong, or bytes are missing or too many', () => {
+  it('is not replaced by a new identity if its file is corrupt', () => {
     const at = directory();
     open(at);
     const path = join(at, 'identity.seed');
@@ -73,7 +73,7 @@ describe('the seed of a host', () => {
     expect(open(at)).toHaveLength(32);
   });
 
-  it('says so when the disk does not take it', () => {
+  it('causes a clear error if it cannot be written', () => {
     const at = directory();
     writeFileSync(at, 'a file where the directory should be');
     expect(errorOf(at).code).toBe('unavailable');

@@ -15,7 +15,7 @@ const locked = join(home, 'locked.pem');
 const text = privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'geese' });
 writeFileSync(locked, text, { mode: 0o600 });
 
-it('a key with a passphrase asks for it with every use, and is one person as operator and as reviewer', () => {
+it('an encrypted key asks for its passphrase on every use, and has one identity as operator and reviewer', () => {
   let asked = 0;
   const ask = (): string => {
     asked += 1;
@@ -28,7 +28,7 @@ it('a key with a passphrase asks for it with every use, and is one person as ope
   expect(() => openPersonalKey(locked, () => null)).toThrow('there is no terminal to ask for it');
 });
 
-it("an operator's generated key signs as a reviewer, and a file that is no key is named", () => {
+it("an operator's generated key can sign reviews, and an invalid key file is named in the error", () => {
   const path = join(home, 'generated.key');
   expect([readReviewerKey(path), existsSync(path)]).toEqual([expect.stringContaining('cannot be read'), false]);
   const operator = openOperator(path);
@@ -45,7 +45,7 @@ it("an operator's generated key signs as a reviewer, and a file that is no key i
   expect(openPersonalKey(path).equals(privateKey)).toBe(true);
 });
 
-it('a key without one that others can read is refused, and so is any other kind of key', () => {
+it('rejects an unencrypted key that others can read, and unsupported key types', () => {
   const open = join(home, 'open.pem');
   writeFileSync(open, privateKey.export({ type: 'pkcs8', format: 'pem' }));
   chmodSync(open, 0o644);

@@ -6,7 +6,7 @@ import { cloneHome, repositoryPlaces } from './places.ts';
 
 const linux = process.platform === 'linux';
 
-it.runIf(linux)('clones lie in no hidden directory, what is only read does', () => {
+it.runIf(linux)("keeps clones outside hidden directories, and cached verdicts in the user's cache", () => {
   const home = mkdtempSync(join(tmpdir(), 'places-'));
   try {
     const env = { XDG_CACHE_HOME: join(home, '.cache') };
@@ -20,7 +20,7 @@ it.runIf(linux)('clones lie in no hidden directory, what is only read does', () 
   }
 });
 
-it('a cache that is asked for is used, hidden or not', () => {
+it('uses a configured cache directory even if it is hidden', () => {
   expect(cloneHome({ SKEIN_CACHE: '/data/.skein' })).toBe('/data/.skein');
   expect(cloneHome({ XDG_CACHE_HOME: '/data/cache' })).toBe('/data/cache/skein');
 });

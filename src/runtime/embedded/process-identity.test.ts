@@ -3,16 +3,16 @@ import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { readProcessIdentity, isAlive, ownIdentity } from './process-identity.ts';
 
-it('knows this process, and the same one again', () => {
+it('gives the current process a stable identity', () => {
   expect(ownIdentity().pid).toBe(process.pid);
   expect(isAlive(ownIdentity())).toBe(true);
 });
 
-it('takes another start time for another process: the pid was reused', () => {
+it('detects a reused pid by its start time', () => {
   expect(isAlive({ ...ownIdentity(), started: 'long ago' })).toBe(false);
 });
 
-it('finds no process for what is not a pid', () => {
+it('finds no process for an invalid pid', () => {
   for (const pid of [0, -1, 1.5, Number.NaN, 2 ** 30]) expect(readProcessIdentity(pid)).toBe(null);
 });
 

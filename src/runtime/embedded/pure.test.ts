@@ -10,16 +10,16 @@ const functions = `
 const thread = new PureThread(new URL(`data:text/javascript,${encodeURIComponent(functions)}`));
 afterEach(() => thread.close());
 
-it('computes elsewhere and answers each question with its own value', async () => {
+it('computes on a worker thread and matches each result to its request', async () => {
   expect(await Promise.all([1, 2, 3].map((n) => thread.run('double', n)))).toEqual([2, 4, 6]);
 });
 
-it('fails for good what the function itself refused, and what has no name', async () => {
+it('fails permanently if the function throws or is unknown', async () => {
   await expect(thread.run('fail', null)).rejects.toMatchObject({ message: 'no such change', retryable: false });
   await expect(thread.run('toString', null)).rejects.toMatchObject({ retryable: false });
 });
 
-it('fails as retryable what a dying thread had in hand, and answers the next question from a new one', async () => {
+it('fails in-flight requests as retryable when the thread dies, and starts a new thread', async () => {
   const [died, lost] = [thread.run('die', null), thread.run('double', 4)];
   await expect(died).rejects.toMatchObject({ retryable: true });
   await expect(lost).rejects.toMatchObject({ retryable: true });

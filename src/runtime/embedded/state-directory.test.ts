@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { createStateDirectory } from './state-directory.ts';
 
-it('a home hides itself from git, also one that was made without; the directory of somebody else stays as it is', () => {
+it('a state directory gets a .gitignore even if it already exists, but a foreign directory does not', () => {
   const top = mkdtempSync(join(tmpdir(), 'skein-home-'));
   mkdirSync(join(top, 'old', '.skein'), { recursive: true });
   for (const home of ['new/.skein', 'elsewhere', 'old/.skein']) {

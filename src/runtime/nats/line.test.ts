@@ -22,7 +22,7 @@ function line(between: (piece: Uint8Array, to: NatsLine) => void) {
 }
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-it('carries bytes in order, larger ones in pieces, and its end', async () => {
+it('delivers bytes in order, splits large writes and signals the end of the stream', async () => {
   const { a, b, heard } = line((piece, to) => to.receivePiece(piece));
   a.write('one');
   a.write('x'.repeat(600_000));
@@ -31,7 +31,7 @@ it('carries bytes in order, larger ones in pieces, and its end', async () => {
   expect([heard[0], heard.slice(1, -1).join('').length, heard.at(-1)]).toEqual(['one', 600_000, 'two']);
 });
 
-it('ends when the server lost a piece, and not before', async () => {
+it('closes only when the server has lost a chunk', async () => {
   let number = 0;
   const { a, heard, ends } = line((piece, to) => (number += 1) !== 2 && to.receivePiece(piece));
   a.write('one');
@@ -43,7 +43,7 @@ it('ends when the server lost a piece, and not before', async () => {
   expect([heard, ends]).toEqual([['one'], ['ECONNRESET']]);
 });
 
-it('takes no piece again, none that was bent, and none of somebody else, and goes on', async () => {
+it('ignores duplicate, corrupted and foreign chunks', async () => {
   const { a, heard, ends } = line((piece, to) => {
     for (const at of [0, 7, 20]) {
       const bent = piece.slice();

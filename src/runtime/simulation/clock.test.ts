@@ -32,7 +32,7 @@ describe('a simulated clock', () => {
     );
   });
 
-  it('is steered back at 500 millionths and jumps ahead at once', () => {
+  it('slews backwards at 500 ppm and steps forwards at once', () => {
     const timeline = new Timeline();
     const oscillator = new Oscillator(timeline);
     oscillator.step(1000);

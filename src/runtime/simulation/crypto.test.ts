@@ -5,8 +5,8 @@ import { simCrypto } from './crypto.ts';
 
 const seed = fc.uint8Array({ minLength: 32, maxLength: 32 });
 
-describe('the primitives of the simulation', () => {
-  it('answer an honest caller as real ones would, and notice one turned bit', () => {
+describe('simulated crypto primitives', () => {
+  it('behave like real ones for valid input, and detect a flipped bit', () => {
     fc.assert(
       fc.property(seed, seed, fc.uint8Array({ minLength: 1, maxLength: 200 }), fc.nat(), (a, b, message, at) => {
         const mine = simCrypto.keyPair(a);
@@ -26,7 +26,7 @@ describe('the primitives of the simulation', () => {
     );
   });
 
-  it('tell keys apart: another one verifies nothing and has another tag', () => {
+  it('fail verification and give a different tag with another key', () => {
     const [a, b] = [1, 2].map((fill) => simCrypto.keyPair(new Uint8Array(32).fill(fill)));
     const message = new Uint8Array([1, 2, 3]);
     expect(simCrypto.verify(b!.publicKey, message, simCrypto.sign(a!.secretKey, message))).toBe(false);

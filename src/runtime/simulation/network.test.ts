@@ -58,7 +58,7 @@ describe('the simulated network', () => {
     );
   });
 
-  it('loses, repeats and reorders as often as it is told, and says what it lost', () => {
+  it('drops, duplicates and reorders at the configured rates, and reports the drops', () => {
     const dropped = world('d', { drop: 0.5 });
     dropped.sendApart(400);
     dropped.run();
@@ -75,7 +75,7 @@ describe('the simulated network', () => {
     expect(mixed.heard.toSorted((x, y) => x - y)).toEqual(upTo(50));
   });
 
-  it('carries what is sent in one turn as frames of at most 256, each with one fate', () => {
+  it("batches a turn's messages into frames of at most 256 that are delivered or lost whole", () => {
     const { send, run, heard, lost } = world('f', { drop: 0.5 });
     send(600);
     run();
@@ -90,7 +90,7 @@ describe('the simulated network', () => {
     expect([heard, lost.length]).toEqual([[], 200]);
   });
 
-  it('cuts one way only, as often as it was cut, and heals', () => {
+  it('partitions a link in one direction until every cut is healed', () => {
     const { network, a, run, heard, send } = world('c');
     network.cut('b', 'a');
     network.cut('a', 'b');
@@ -107,7 +107,7 @@ describe('the simulated network', () => {
     expect(() => network.mend('b', 'a')).toThrow('is not cut');
   });
 
-  it('holds back what a clogged link carries and loses none of it', () => {
+  it('delays messages on a congested link without losing them', () => {
     const { network, timeline, run, heard, send } = world('k');
     network.clog('a', 'b', 5000);
     send(3);
@@ -117,7 +117,7 @@ describe('the simulated network', () => {
     expect(heard).toEqual([1, 2, 3]);
   });
 
-  it('offers again what a receiver had no room for, and loses what arrives where nobody listens', () => {
+  it('redelivers to a full receiver, and drops messages that have no listener', () => {
     const { b, run, heard, lost, send, takes } = world('f');
     takes(false);
     send(3);
@@ -132,7 +132,7 @@ describe('the simulated network', () => {
     expect(lost).toEqual(['closed']); // both in one frame
   });
 
-  it('hands out what it carries frozen', () => {
+  it('delivers frozen objects', () => {
     const { a, b, run } = world('z');
     const seen: Envelope[] = [];
     b.attach('b', (envelope) => {

@@ -36,7 +36,7 @@ describe('virtual time', () => {
     );
   });
 
-  it('forgets what was called off and refuses the past', () => {
+  it('skips cancelled events and rejects events in the past', () => {
     const timeline = new Timeline();
     const ran: string[] = [];
     timeline.at(5, () => ran.push('kept'));
@@ -48,8 +48,8 @@ describe('virtual time', () => {
   });
 });
 
-describe('the fence around a run', () => {
-  it('turns every ambient source into an error and puts it back, also when the run throws', () => {
+describe('the determinism guard', () => {
+  it('makes every nondeterministic global throw, and restores it even if the run throws', () => {
     const uses: readonly (() => unknown)[] = [
       () => Date.now(),
       () => Math.random(),
@@ -69,7 +69,7 @@ function put(sequence: number): Commit {
 }
 
 describe('the simulated store', () => {
-  it('keeps what it acknowledged, and of the rest a prefix, at any instant it is killed', () => {
+  it('keeps acknowledged commits and a prefix of the others, whenever it is killed', () => {
     fc.assert(
       fc.property(fc.string(), fc.nat(60), fc.nat(40), (seed, commits, killAfter) => {
         const timeline = new Timeline();
@@ -94,7 +94,7 @@ describe('the simulated store', () => {
     );
   });
 
-  it('may lose its acknowledged tail to what is worse than it survives, and nothing to what is not', () => {
+  it('loses acknowledged commits only in a crash beyond its durability level', () => {
     const kept = (survives: 'process-kill' | 'os-crash', seed: string): number => {
       const timeline = new Timeline();
       const store = new SimStore({ timeline, random: seededRandom(seed), realm: 'r', host: '0123456789ab', survives });
@@ -112,7 +112,7 @@ describe('the simulated store', () => {
 });
 
 describe('a damaged disk', () => {
-  it('serves nothing but what was written: a torn commit counts for nothing, a changed bit keeps it shut until it is restored', () => {
+  it('discards a torn commit, and refuses to open with a flipped bit until it is restored', () => {
     fc.assert(
       fc.property(fc.string(), fc.integer({ min: 1, max: 20 }), (seed, commits) => {
         const timeline = new Timeline();
@@ -202,21 +202,21 @@ describe('an activity whose host dies', () => {
     return { timeline, activities, did, told };
   }
 
-  it('ends at once where the warden kills it', () => {
+  it('ends at once if the supervisor kills it', () => {
     const { timeline, did, told } = begin(false, 1);
     runAll(timeline);
     expect(did).toEqual(['one', 'two', 'over']);
     expect(told).toEqual([]);
   });
 
-  it('goes on to its end where nobody stops it, and nobody hears of that', () => {
+  it('runs to completion if nothing stops it, and its outcome is lost', () => {
     const { timeline, did, told } = begin(true, 1);
     runAll(timeline);
     expect(did).toEqual([...POINTS, 'over']);
     expect(told).toEqual([]);
   });
 
-  it('does nothing any more once the next life has reaped it', () => {
+  it('has no further effect once the next incarnation has reaped it', () => {
     const { timeline, activities, did } = begin(true, 1);
     activities.reap();
     runAll(timeline);
@@ -224,7 +224,7 @@ describe('an activity whose host dies', () => {
   });
 });
 
-describe('a run', () => {
+describe('a simulation run', () => {
   function toy(options: SimulationOptions, surprise: () => number = () => 0): SimulationResult {
     return simulate(options, (simulation: Simulation) => {
       const random = simulation.random.stream('toy');
@@ -244,17 +244,17 @@ describe('a run', () => {
     expect(hashes.size).toBe(100);
   });
 
-  it('has another hash when anything in it is not decided by the seed', () => {
+  it('has a different hash if anything in it is nondeterministic', () => {
     let calls = 0;
     expect(toy({ seed: 'a' }, () => (calls += 1)).hash).not.toBe(toy({ seed: 'a' }, () => (calls += 1)).hash);
   });
 
-  it('dies at exactly the step it is told to', () => {
+  it('crashes at exactly the configured step', () => {
     expect(toy({ seed: 'a', crashAtStep: 7 })).toMatchObject({ crashes: 1, steps: 50 });
     expect(toy({ seed: 'a', crashAtStep: 51 })).toMatchObject({ crashes: 0, steps: 50 });
   });
 
-  it('says that it did not settle', () => {
+  it('reports when it does not settle', () => {
     const { violations } = simulate({ seed: 'a', storm: 10, quiet: 10 }, () => ({
       calm: () => {},
       settled: () => false,

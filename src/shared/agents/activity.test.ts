@@ -107,7 +107,7 @@ async function program(name: string, body: string): Promise<void> {
 
 const json = (event: object): string => `${JSON.stringify(event)}\n`;
 
-describe('an agent at work', () => {
+describe('running an agent', () => {
   test('a shell agent gets its task as a value and as a file, runs in the workspace and leaves nothing beside it', async () => {
     const line = 'printf "%s|%s|" {task} "$TOKEN" > out; cat "$SKEIN_TASK_FILE" >> out; pwd >> out; echo done';
     const result = await run(agentFor(`sh:${line}`), { failures: ['it was red'] });
@@ -119,7 +119,7 @@ describe('an agent at work', () => {
     expect((await readdir(home)).toSorted()).toEqual(['bin', 'blobs', 'work space']);
   });
 
-  test('an agent ends with its own time in the sitting, and not for a fault of its attempt', async () => {
+  test('stops an agent at its own time limit, and reports it as over the limit', async () => {
     const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null };
     const agents = [{ name: 'sh', wallTime: 100 }];
     const meter = new Meter('1', { ...limits, agents }, {});
@@ -127,7 +127,7 @@ describe('an agent at work', () => {
     expect(result).toMatchObject({ ended: 'over-limit', over: { scope: 'agent', who: 'sh', what: 'wallTime', max: 100 } });
   });
 
-  test('a limit on tokens ends who says them only at the end, sub-agents counted, an earlier attempt and other sessions not', async () => {
+  test('enforces a token limit from the session logs, counting sub-agents but not earlier attempts or other sessions', async () => {
     const [main, helper, other] = ['01a29dfd-f0b3-72e1', '01a29dff-1498-75c0', '01a29dfe-1111-7000'];
     const day = join(home, '.codex', 'sessions', '2026', '12', '22');
     await mkdir(day, { recursive: true });
@@ -198,7 +198,7 @@ describe('an agent at work', () => {
     expect(started[0]!.options.env).toMatchObject({ ANTHROPIC_API_KEY: 'given ANTHROPIC_API_KEY' });
   });
 
-  test('a session that is gone is started afresh once, because nothing was spent on it', async () => {
+  test('starts a new session once if the old one is gone', async () => {
     await program(
       'claude',
       'case "$*" in *--resume*) echo "No conversation found with session ID: s" >&2; exit 1;; esac; echo fresh',
@@ -207,7 +207,7 @@ describe('an agent at work', () => {
     expect(started.length).toBe(2);
   });
 
-  test('what aider keeps for itself in the tree is not part of its work', async () => {
+  test("excludes aider's own files from its change", async () => {
     await program(
       'aider',
       "mkdir .aider.tags.cache.v4; echo x > .aider.chat; echo work > work; echo 'Cost: $0.02 message, $0.02 session.'",
@@ -217,7 +217,7 @@ describe('an agent at work', () => {
     expect((await readdir(workspace)).toSorted()).toEqual(['.aider.conf.yml', 'work']);
   });
 
-  test('an agent that goes in circles is stopped as a loop', async () => {
+  test('stops an agent that loops', async () => {
     const result = await run(agentFor('sh:i=0; while [ $i -lt 50 ]; do echo same; i=$((i+1)); done; exec sleep 60'));
     expect(result.ended).toBe('loop');
   });
@@ -261,7 +261,7 @@ const ask = (spec: string): ReturnType<typeof resolveAgent> =>
   );
 
 describe('choosing an agent', () => {
-  test('a known program that is missing is answered with its install line', () => {
+  test('the error for a missing known program has its install command', () => {
     expect(ask('claude')).toMatchObject({
       ok: false,
       kind: 'missing',
@@ -283,7 +283,7 @@ describe('choosing an agent', () => {
     expect(ask('codex exec {task}')).toMatchObject({ agent: { kind: 'shell', argv: ['sh', '-c', 'codex exec {task}'] } });
   });
 
-  test('programs on PATH are named with the whole line that would start them', async () => {
+  test('suggests the programs on PATH with their full command lines', async () => {
     await program('gemini', 'true');
     expect(agentsOnPath(join(home, 'bin'))).toEqual([
       { name: 'gemini', command: 'gemini --output-format stream-json --skip-trust --prompt={prompt}' },
@@ -348,7 +348,7 @@ describe('the command line of a preset', () => {
     expect((await launched(spec, { sandbox: 'full' })).line).toBe(line);
   });
 
-  test('the lower of two caps on money counts', async () => {
+  test('the lower of two cost limits applies', async () => {
     expect((await launched('claude --max-budget-usd 1', { budget: 2e6 })).line).toMatch(/usd 1 --$/);
     expect((await launched('claude --max-budget-usd=3', { budget: 2e6 })).line).toMatch(/usd 2.00 --$/);
   });
@@ -392,7 +392,7 @@ describe('the command line of a preset', () => {
 });
 
 describe('variables and folders of a preset', () => {
-  test('settings arrive; cloud credentials only when that provider is selected, and then by name in the spec', async () => {
+  test('passes settings, and passes cloud credentials by name only if their provider is selected', async () => {
     const settings = { https_proxy: 'http://127.0.0.1:9', ANTHROPIC_MODEL: 'haiku', AWS_REGION: 'eu-west-1' };
     for (const [name, value] of Object.entries({ ...settings, AWS_SECRET_ACCESS_KEY: 'dummy', CODEX_HOME: home }))
       vi.stubEnv(name, value);
@@ -417,7 +417,7 @@ describe('variables and folders of a preset', () => {
     expect(kept(['projects', 'history.jsonl', '.credentials.json'])).toEqual([]);
   });
 
-  test("a line of the user's gets the folder of the program that it starts, and no defaults", async () => {
+  test("a custom command gets its program's state folder, but no default flags", async () => {
     await program('codex', 'true');
     await run(agentFor('true && codex exec {prompt}'), { sandbox: 'full' });
     await run(agentFor('echo codex {task}'), { sandbox: 'full' });
@@ -456,7 +456,7 @@ describe('variables and folders of a preset', () => {
     expect(() => agentFor('sh:true', { state: [folder] })).toThrow(why);
   });
 
-  test('OPENAI_API_KEY is no login of codex', () => {
+  test('OPENAI_API_KEY does not count as a codex login', () => {
     expect(['OPENAI_API_KEY', 'CODEX_API_KEY'].map((name) => detectLogin('codex', { HOME: home, [name]: 'k' }).seen)).toEqual([
       null,
       'CODEX_API_KEY',
@@ -479,7 +479,7 @@ describe('variables and folders of a preset', () => {
     expect((await launched('codex', { sandbox: 'full', repository })).sandbox!.preserved).toContain(repository);
   });
 
-  test('a folder that holds the home is refused', async () => {
+  test('rejects a state folder that contains the home directory', async () => {
     vi.stubEnv('CODEX_HOME', home);
     await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(/CODEX_HOME names .*contains your home/);
   });
@@ -513,7 +513,7 @@ describe('why an agent ended', () => {
     expect([provider?.kind, provider?.resetsAt]).toEqual([kind, reset]);
   });
 
-  test('a known limit spares later starts with the same account and model, for ten minutes', async () => {
+  test('a known usage limit prevents starts with the same account and model for ten minutes', async () => {
     await program('claude', printing([limit(), failed(429)], 'cat > /dev/null; exit 1'));
     const knownLimits = join(home, 'limits');
     const isStarted = async (args: string[] = []) => {
@@ -548,7 +548,7 @@ describe('why an agent ended', () => {
     expect((await run(agentFor(name))).provider).toEqual({ kind: 'login', message });
   });
 
-  test('what a tool, the model or a recovered retry printed is no refusal', async () => {
+  test('output of a tool, the model or a recovered retry is not treated as a provider refusal', async () => {
     const words = 'status 429: usage limit reached, invalid API key';
     const items = [
       { type: 'error', message: words },

@@ -145,7 +145,7 @@ describe('a value never becomes shell text', () => {
 });
 
 describe('the message for a model', () => {
-  test('holds the task, its claims, its own failures and the rule, and starts with a word', () => {
+  test('contains the task, its claims, its earlier failures and the rules, and starts with a word', () => {
     const prompt = promptText({ ...task, title: '--help me', claims: ['src/**'] }, failureText(['test parse: expected 1']));
     expect(prompt).toMatch(/^Work in .*\n\nTask T1: --help me/);
     expect(prompt).toContain('Change only files that match one of these:\nsrc/**');

@@ -6,7 +6,7 @@ import { ConcurrentRuns } from './concurrent-runs.ts';
 import { socketHome } from '../../runtime/embedded/places.ts';
 import { readProcessIdentity } from '../../runtime/embedded/process-identity.ts';
 
-it('runs of one machine share its places, each has one, and the dead have none', () => {
+it("live runs share a machine's agent slots, with at least one each", () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-neighbours-'));
   const parent = readProcessIdentity(process.ppid)!;
   writeFileSync(join(directory, `${parent.pid}.1`), parent.started);
@@ -22,7 +22,7 @@ it('runs of one machine share its places, each has one, and the dead have none',
   expect(alone.count).toBe(1);
 });
 
-it('sockets lie where this user may write, whatever the environment says of another one', () => {
+it("sockets go in a directory that this user can write to, even if the environment names another user's", () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-runtime-'));
   expect(socketHome({ XDG_RUNTIME_DIR: directory })).toBe(join(directory, 'skein'));
   rmSync(directory, { recursive: true });

@@ -76,7 +76,7 @@ it('bounds the record visibly, and masks a secret before it cuts', () => {
   expect([decisions[0].reason.slice(0, 3), decisions[0].reason.isWellFormed()]).toEqual(['a b', true]);
 });
 
-it("takes no block of the prompt for the agent's own, however it is echoed", () => {
+it("does not mistake an echoed block of the prompt for the agent's decisions", () => {
   const task = `Fix this output:\n<decisions>\n${JSON.stringify([{ decision: 'Use floats' }], null, 2)}\n</decisions>`;
   const prompt = `${HOW_TO_STATE_DECISIONS}\n${task}`;
   const wrapped = prompt.replaceAll('"reason"', '"rea\nson"');

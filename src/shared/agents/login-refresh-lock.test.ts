@@ -27,13 +27,13 @@ test.each([
   ['Gemini CLI and Qwen Code', { refresh_token: 'r', expiry_date: NOW }, true],
   ['OpenCode and pi', { openai: { refresh: 'r', expires: NOW }, other: { key: 'k' } }, true],
   ['an API key', { OPENAI_API_KEY: 'k' }, false],
-])('the login of %s, %j, needs a turn: %s', async (_, login, isDue) => {
+])('whether the login of %s, %j, needs the refresh lock: %s', async (_, login, isDue) => {
   const turn = await machine(login).take();
   turn?.end(false);
   expect(turn !== null).toBe(isDue);
 });
 
-test('the others start, and a stop takes effect, once the login is refreshed', async () => {
+test('waiting agents start, and a stop takes effect, once the login is refreshed', async () => {
   const { save, take } = machine({ refresh: 'first', expires: NOW });
   const stop = new AbortController();
   const turn = (await take())!;
@@ -46,7 +46,7 @@ test('the others start, and a stop takes effect, once the login is refreshed', a
   await expect.poll(() => stopped.aborted).toBe(true);
 });
 
-test('the turn passes on when an agent ends without refreshing, and lapses when the login is not in use', async () => {
+test('the lock passes on when an agent ends without refreshing, and expires when the login is unused', async () => {
   const { take } = machine({ refresh: 'unused', expires: NOW });
   const first = (await take())!;
   const second = take();

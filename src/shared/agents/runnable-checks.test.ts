@@ -34,10 +34,10 @@ it.each([
   [{ name: 'npm run lint', command: 'runner lint' }, /^lint in/],
   [{ command: 'node -e 0 && runner second # why' }, /^second in/],
   [{ command: 'runner part', directory: 'packages/my app' }, /^part in .*my app/],
-])('words %o so that it runs from the top', (check, expected) => {
+])('rewrites %o to run from the repository root', (check, expected) => {
   expect(output(line(check))).toMatch(expected);
 });
 
-it("words a task's own checks too", () => {
+it("also rewrites a task's own checks", () => {
   expect(output(withRunnableChecks({ workspace, task: { checks: ['runner own'] } }).task.checks[0])).toMatch(/^own in/);
 });

@@ -14,7 +14,7 @@ const steps = (kind: 'claude-stream-json' | 'codex-jsonl' | 'gemini-json', name:
     .map((line) => usageReader(kind).trajectory(line))
     .filter((step) => step !== null);
 
-describe('what agents report of themselves', () => {
+describe('usage reported by agents', () => {
   test('claude reports cost, all tokens including the cache, and its session', () => {
     expect(readUsage('claude-stream-json', recorded('claude.jsonl'))).toEqual({
       cost: 42318,
@@ -33,7 +33,7 @@ describe('what agents report of themselves', () => {
     expect(readUsage('claude-stream-json', lines)).toMatchObject({ cost: null, tokens: 2300, saidDone: false });
   });
 
-  test('a claude that goes on with a session reports what it used itself, and why it stopped', () => {
+  test('a resumed claude session reports only its new usage, and why it stopped', () => {
     const model = { inputTokens: 1200, outputTokens: 60, cacheReadInputTokens: 0, cacheCreationInputTokens: 0 };
     const result = {
       type: 'result',

@@ -78,18 +78,18 @@ const STATES = ['ready', 'transit', 'conflict', 'open', 'frozen', 'lost'];
 describe('colours of the report', () => {
   for (const theme of THEMES)
     for (const [kind, eyes] of Object.entries(EYES))
-      test(`all states are told apart by ${kind} eyes in the ${theme} theme`, () => {
+      test(`all states are distinguishable with ${kind} vision in the ${theme} theme`, () => {
         for (const [i, a] of STATES.entries())
           for (const b of STATES.slice(i + 1))
             expect(distance(token(a, theme), token(b, theme), eyes), `${a} and ${b}`).toBeGreaterThan(9);
       });
 
-  test('two colours that look different and are one to deutan eyes are caught', () => {
+  test('the check catches two colours that look the same with deuteranopia', () => {
     expect(distance('#b3200f', '#7d5a00', EYES.normal!)).toBeGreaterThan(9);
     expect(distance('#b3200f', '#7d5a00', EYES.deutan!)).toBeLessThan(9);
   });
 
-  test('text can be read on everything it stands on, and fills can be seen', () => {
+  test('text and fills have enough contrast on every background', () => {
     for (const theme of THEMES) {
       const on = (text: string, ground: string): void => {
         const ratio = contrast(token(text, theme), token(ground, theme));
@@ -116,7 +116,7 @@ describe('colours of the report', () => {
     }
   });
 
-  test('every colour that is used is a token', () => {
+  test('every colour in use is a design token', () => {
     const used = [...STYLE.matchAll(/var\(--([\w-]+)\)/g)].map((match) => match[1]!);
     expect(used.filter((name) => !(name in TOKENS) && name !== 'sans' && name !== 'mono')).toEqual([]);
   });

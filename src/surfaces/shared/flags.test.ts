@@ -47,7 +47,7 @@ describe('flags', () => {
     expect(problem(...args)).toBe(expected);
   });
 
-  test('the nearest word is offered only when it is near', () => {
+  test('get a spelling suggestion only for a close match', () => {
     expect(hint('stauts', ['status', 'resume'])).toBe('; did you mean status?');
     expect(hint('pla', ['plan', 'pr'])).toBe('; did you mean plan?');
     expect(hint('destroy', ['status', 'resume', 'run'])).toBe('');

@@ -22,7 +22,7 @@ describe('a terminal', () => {
     expect([style().unicode, style({ LC_ALL: 'C' }).unicode, style({ SKEIN_ASCII: '1' }).unicode]).toEqual([true, false, false]);
   });
 
-  test('cannot be driven by what agents print', () => {
+  test('is protected from control sequences in agent output', () => {
     const dirty = '\u001b[2J\u001b]0;owned\u0007red\u001b[31m\r\nline\u202etext\u0000';
     expect(clean(dirty)).toBe('red line text ');
     fc.assert(fc.property(anything, (text) => !/[\p{Cc}\u202a-\u202e]/u.test(clean(text))));
@@ -56,7 +56,7 @@ describe('a terminal', () => {
     );
   });
 
-  test('a table never grows beyond its width while a column can give way', () => {
+  test('a table stays within its width as long as a column can shrink', () => {
     const word = fc.string({ maxLength: 60 }).map((text) => clean(text));
     fc.assert(
       fc.property(fc.array(word, { minLength: 1, maxLength: 5 }), fc.constantFrom(60, 80, 120), (titles, width) => {
@@ -69,7 +69,7 @@ describe('a terminal', () => {
     expect(clip(style({ SKEIN_ASCII: '1' }), 'speed up the lexer', 10)).toBe('speed u...');
   });
 
-  test('figures read as people say them', () => {
+  test('formats numbers in human-readable form', () => {
     expect([
       formatDuration(800),
       formatDuration(3100),

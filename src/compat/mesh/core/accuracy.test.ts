@@ -9,7 +9,7 @@ function round(accuracy: AccuracyCounts, seen: number, ready: number): void {
   accuracy.endOperation(AGENTS);
 }
 
-test('what nobody has measured is not known, and a few answers are nothing to judge by', () => {
+test('reports accuracy as unknown when there are too few observations', () => {
   const accuracy = new AccuracyCounts();
   for (let agent = 0; agent < 100; agent++) {
     accuracy.recordPrediction(0, 970, false);
@@ -19,13 +19,13 @@ test('what nobody has measured is not known, and a few answers are nothing to ju
   expect(accuracy.read()).toEqual({ near: null, coldStart: null, recovery: null });
 });
 
-test('a cold start is over with the first observation from which on 95 % are ready as planned', () => {
+test('a cold start ends once 95 % of the agents are ready on time', () => {
   const accuracy = new AccuracyCounts();
   for (const [seen, ready] of [50, 70, 85, 97, 98, 93, 99].entries()) round(accuracy, seen, ready);
   expect(accuracy.read().coldStart).toBe(3); // the dip after it is outweighed
 });
 
-test('recovery is the longest row of operations in which more were late than planned for', () => {
+test('measures recovery as the longest streak of operations with too many late agents', () => {
   const accuracy = new AccuracyCounts();
   for (const ready of [97, 96, 80, 97, 70, 85, 90, 97]) round(accuracy, 20, ready);
   expect(accuracy.read().recovery).toBe(3);
@@ -34,7 +34,7 @@ test('recovery is the longest row of operations in which more were late than pla
   expect(steady.read().recovery).toBe(0);
 });
 
-test('operations of a few are looked at together', () => {
+test('pools small operations when it measures recovery', () => {
   const accuracy = new AccuracyCounts();
   for (let i = 0; i < 40; i++) {
     for (let agent = 0; agent < 10; agent++) accuracy.recordPrediction(20, 970, false);

@@ -40,7 +40,7 @@ function planned(estimator: Estimator, change: object = {}): ArrivalPlan {
   return answer.plan;
 }
 
-test('who costs nothing by waiting is told at once, the others as late as their lead allows, the slowest first', () => {
+test('notifies agents at once by default, and with late binding just in time, slowest first', () => {
   const estimator = mesh();
   expect([...planned(estimator).sendInMs]).toEqual([0, 0, 0, 0, 0, 0, 0, 0]);
   const { order, sendInMs, leadMs } = planned(estimator, { policy: LATE_BINDING, hedge: false });
@@ -48,7 +48,7 @@ test('who costs nothing by waiting is told at once, the others as late as their 
   expect(sendInMs[4]! + leadMs[4]!).toBeCloseTo(10_000, 1);
 });
 
-test('a slot with a standby is told early enough that the standby can still be told', () => {
+test('notifies an agent early enough to leave time for its standby', () => {
   const { sendInMs, hedgeInMs, leadMs, standby } = planned(mesh(), { policy: LATE_BINDING });
   expect([...standby]).toEqual([1, 2, 3, 0, 5, 6, 7, 4]);
   for (let slot = 0; slot < 8; slot++) {
@@ -57,7 +57,7 @@ test('a slot with a standby is told early enough that the standby can still be t
   }
 });
 
-test('who does not fit joins late with a time of its own and stays in the count, as does who is down', () => {
+test('a slow agent joins late, and slow and offline agents stay in the count', () => {
   const estimator = mesh();
   estimator.registry.setState(2, 'offline');
   const plan = planned(estimator, { target: 1_200 });
@@ -69,7 +69,7 @@ test('who does not fit joins late with a time of its own and stays in the count,
   expect(planned(estimator, { target: 1_200, hedge: false }).counts[ABSTAIN]).toBe(1);
 });
 
-test('T is chosen as the first time at which the wanted share fits', () => {
+test('chooses the earliest target time that the required share of agents can meet', () => {
   const estimator = mesh();
   const half = planned(estimator, { target: { share: 0.5 }, hedge: false });
   const all = planned(estimator, { target: { share: 1 }, hedge: false });
@@ -78,7 +78,7 @@ test('T is chosen as the first time at which the wanted share fits', () => {
   expect(all.target).toBeLessThan(1_000 + all.leadMs[4]! * 1.08);
 });
 
-test('sketches of clusters merge to one curve that answers both ways, and a cluster fits 256 bytes', () => {
+test('merges 256-byte cluster sketches into one curve of time against share of agents', () => {
   const [left, right] = [leadSketch(), leadSketch()];
   for (let i = 1; i <= 30; i++) {
     left.add(i * 10);
@@ -92,7 +92,7 @@ test('sketches of clusters merge to one curve that answers both ways, and a clus
   expect(feasibleMs(leadSketch(), 0.5)).toBeNull();
 });
 
-test('a leader tells the leads of those who are up', () => {
+test("a cluster's sketch has the lead times of online agents only", () => {
   const { registry } = mesh();
   registry.setState(1, 'offline');
   const sketch = clusterSketch(registry, 0);
@@ -100,7 +100,7 @@ test('a leader tells the leads of those who are up', () => {
   expect(feasibleMs(sketch, 1)).toBe(25);
 });
 
-test('a T that cannot be is an answer with what can be', () => {
+test('answers an infeasible target time with a feasible alternative', () => {
   const estimator = mesh();
   expect(planArrival(estimator, { ...request, target: 999 })).toEqual({ ok: false, reason: 'target-in-the-past', lateMs: 1 });
   expect(planArrival(estimator, { ...request, target: Number.NaN })).toMatchObject({ reason: 'target-in-the-past' });
@@ -111,13 +111,13 @@ test('a T that cannot be is an answer with what can be', () => {
     expect(planned(estimator, { target: soon.earliest }).counts[LATE_JOIN]).toBe(0);
 });
 
-test('where T itself is too soon for all, those who can still commit in its window are told', () => {
+test('when no agent can meet the target time, notifies those that can commit within its window', () => {
   const plan = planned(mesh(), { target: 1_001, windowMs: 2_000 });
   expect(plan.counts[LATE_JOIN]).toBe(plan.invited.length);
   expect(plan.order).toHaveLength(plan.invited.length);
 });
 
-test('nobody invited, nobody capable and nobody healthy are told apart', () => {
+test('distinguishes no invited agent, no capable agent and no healthy agent', () => {
   const estimator = mesh();
   const { registry } = estimator;
   expect(planArrival(estimator, { ...request, invited: new Uint32Array(0) })).toEqual({ ok: false, reason: 'nobody-invited' });
@@ -131,14 +131,14 @@ test('nobody invited, nobody capable and nobody healthy are told apart', () => {
   expect(() => planArrival(estimator, { ...request, invited: Uint32Array.of(99) })).toThrow('agent 99 of 8');
 });
 
-test('an agent that is invited twice has one slot, and people have none', () => {
+test('gives one slot to an agent that is invited twice, and none to humans', () => {
   expect([...planned(mesh(), { invited: Uint32Array.of(3, 3, 1) }).invited]).toEqual([3, 1]);
   const people = new Registry(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 4 }, [2, 0, 0, 0, 0, 2]));
   for (let agent = 0; agent < 4; agent++) people.recordHeartbeat(agent, 0, 0);
   expect([...planned(new Estimator(people)).invited]).toEqual([0, 1]);
 });
 
-test('a silent slot is hedged in time, one of two commits, and both sides know which', () => {
+test('hedges a silent agent with its standby, and exactly one of them commits', () => {
   const operation = new Operation('op-1', planned(mesh(), { policy: LATE_BINDING }));
   for (let slot = 1; slot < 8; slot++) expect(operation.prepared(slot, slot, 1)).toBe(true);
   expect(operation.prepared(0, 1, 1)).toBe(false); // it was not told yet
@@ -156,14 +156,14 @@ test('a silent slot is hedged in time, one of two commits, and both sides know w
   expect(operation.counts).toEqual({ extraSends: 1, conflicts: 0, committed: 1, outside: 0, stopped: 0 });
 });
 
-test('the tie goes to either side about as often', () => {
+test('breaks ties between an agent and its standby evenly', () => {
   let first = 0;
   for (let slot = 0; slot < 1_000; slot++) if (hedgeWinner('op', slot, 0, 1) === 0) first += 1;
   expect(first).toBeGreaterThan(400);
   expect(first).toBeLessThan(600);
 });
 
-test('a clock that is wider than the window is not ready, and a commit outside the window does not count', () => {
+test('counts neither an agent whose clock error exceeds the window nor a commit outside the window', () => {
   const operation = new Operation('op-2', planned(mesh()));
   expect(operation.prepared(0, 0, 11)).toBe(false);
   expect(operation.tally()).toEqual({ invited: 8, ready: 0, conflict: 0, transit: 8 });
@@ -173,7 +173,7 @@ test('a clock that is wider than the window is not ready, and a commit outside t
   expect(operation.committed(9, 9, 11_000, 1, 0)).toBe('not-invited');
 });
 
-test('a refusal is known before T and tells the standby at once', () => {
+test('a refusal before the target time activates the standby at once', () => {
   const operation = new Operation('op-3', planned(mesh()));
   expect(operation.refused(0, 0)).toEqual([0]);
   expect(operation.refused(0, 0)).toEqual([]);
@@ -184,7 +184,7 @@ test('a refusal is known before T and tells the standby at once', () => {
   expect(alone.tally()).toMatchObject({ conflict: 1, transit: 7 });
 });
 
-test('after a slide only commits of the new T count, and after an abort none', () => {
+test('counts only commits for the new target time after a postponement, and none after an abort', () => {
   const operation = new Operation('op-5', planned(mesh()));
   const at = { now: 10_000, treeMs: 160, boundMs: 1, slidesMax: 1, readyAt: 12_000 };
   expect(operation.decide(at)).toMatchObject({ decision: 'SLIDE', to: 12_000 });
@@ -197,7 +197,7 @@ test('after a slide only commits of the new T count, and after an abort none', (
   expect(operation.committed(1, 1, 12_000, 1, 1)).toBe('old-epoch');
 });
 
-test('what was counted for the old T, because the new one was heard late, counts no longer', () => {
+test('discards commits for the old target time when a postponement arrives late', () => {
   const operation = new Operation('op-6', planned(mesh()));
   expect(operation.committed(0, 0, 11_000, 1, 0)).toBe('counted');
   expect(operation.committed(1, 1, 11_500, 1, 0)).toBe('outside-the-window');

@@ -15,7 +15,7 @@ const places = new MeshPlacement({
 const { topology } = places;
 const sensors = (coordinator: Coordinator): number => coordinator.registry.capable([{ capability: 'sensor' }]).length;
 
-test('what a class is excluded from holds for newcomers and after a restart, until it is included again', () => {
+test('the exclusion of an agent class applies to new agents and survives a restart until it is lifted', () => {
   const records = new Map<string, readonly [table: string, key: string, value: Json]>();
   const out = {
     put: (table: string, key: string, value: Json | null) =>

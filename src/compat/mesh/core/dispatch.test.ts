@@ -21,7 +21,7 @@ const ORDER: mesh.Instruct = {
   priority: 1,
 };
 
-test('a commit that comes while an operation is learned from takes nothing from its result', () => {
+test("a commit that arrives during the update of the estimates does not reduce the operation's result", () => {
   const shape = { sectors: 2, clustersPerSector: 1, agentsPerCluster: 5 };
   const places = new MeshPlacement({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: HOST, regions: [HOST], hosts: [HOST] });
   const coordinator = new Coordinator(places, 0, () => false);

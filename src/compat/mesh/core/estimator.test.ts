@@ -23,19 +23,19 @@ const steady = (agent: number, change: Partial<Observation> = {}): Observation =
   ...change,
 });
 
-test('the quantile follows from what a late slot and a waiting one cost', () => {
+test('derives the quantile from the costs of lateness and of waiting', () => {
   expect(criticalTau(19, 1)).toBe(0.95);
   expect(() => criticalTau(0, 1)).toThrow('both above 0');
 });
 
-test('after five observations the lead is the agent and no longer its class', () => {
+test('after five observations, the lead time comes from the agent instead of its class', () => {
   const estimator = mesh();
   for (let i = 0; i < 5; i++) estimator.observe(steady(0, { forwardMs: 20, serviceMs: 30, totalMs: 50 }));
   expect(estimator.centralMs(0, 0, 0)).toBeGreaterThan(45);
   expect(estimator.centralMs(0, 0, 0)).toBeLessThan(55);
 });
 
-test('one sample is believed by a factor of two at most, and no agent by more than we waited for it', () => {
+test('clamps a sample to twice the estimate and to the observed total time', () => {
   const estimator = mesh();
   for (let i = 0; i < 20; i++) estimator.observe(steady(0));
   const before = estimator.registry.serviceMs[0]!;
@@ -47,7 +47,7 @@ test('one sample is believed by a factor of two at most, and no agent by more th
   for (const bad of [Number.NaN, -1, Infinity]) expect(cut.observe(steady(0, { totalMs: bad }))).toBeNull();
 });
 
-test('each class learns what payload costs it, and interpolates between what it saw', () => {
+test('learns the cost of payload size per agent class, and interpolates between samples', () => {
   const estimator = mesh();
   for (let i = 0; i < 12_000; i++) {
     const units = [0, 1, 2, 4][Math.floor(i / 20) % 4]!;
@@ -60,7 +60,7 @@ test('each class learns what payload costs it, and interpolates between what it 
   expect(at(3)).toBeCloseTo((at(2) + at(4)) / 2, 5);
 });
 
-test('what is told of a queue counts for ten seconds', () => {
+test('a queue report expires after ten seconds', () => {
   const estimator = mesh();
   estimator.registry.recordHeartbeat(0, 1_000, 30);
   expect([estimator.depthBucket(0, 2_000), estimator.depthBucket(0, 11_001)]).toEqual([6, 8]);
@@ -80,7 +80,7 @@ test('what is told of a queue counts for ten seconds', () => {
   }
 });
 
-test('the stated share of predictions holds, whatever the distribution is', () => {
+test('predictions reach the stated coverage for any distribution', () => {
   const estimator = mesh();
   const random = seededRandom('coverage');
   const tail = (): number => 60 * (random.chance(0.1) ? 1 + 9 * random.unit() : 0.8 + 0.4 * random.unit());
@@ -93,7 +93,7 @@ test('the stated share of predictions holds, whatever the distribution is', () =
   expect(() => estimator.ratio(1, 0.9999)).toThrow('.5 to .999');
 });
 
-test('a cluster that moves as one twice in a row is frozen until somebody calibrates it', () => {
+test('freezes a cluster whose latencies shift together twice in a row, until it is recalibrated', () => {
   const estimator = mesh();
   for (let i = 0; i < 400; i++) estimator.observe(steady(i % 20));
   const lead = estimator.centralMs(0, 0, 0);
@@ -116,7 +116,7 @@ test('a cluster that moves as one twice in a row is frozen until somebody calibr
   expect(estimator.observe(steady(0))).not.toBeNull();
 });
 
-test('twice the usual impedance is a spike, and an agent that nobody can predict is unstable', () => {
+test('flags twice the usual impedance as a spike, and an unpredictable agent as unstable', () => {
   const estimator = mesh();
   const { registry } = estimator;
   for (let i = 0; i < 60; i++) {
@@ -131,7 +131,7 @@ test('twice the usual impedance is a spike, and an agent that nobody can predict
   expect(detectAnomalies(estimator, 1)).toContain('unstable');
 });
 
-test('a refresh brings impedance, score and state up to what was learned, and a late host comes on top', () => {
+test("a refresh updates impedance, score and state from the estimates, and adds the host's delay", () => {
   const estimator = mesh();
   const { registry } = estimator;
   for (let i = 0; i < 20; i++) estimator.observe(steady(0, { forwardMs: 1_500, serviceMs: 1_500, totalMs: 3_000 }));

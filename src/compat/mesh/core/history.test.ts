@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { History } from './history.ts';
 
-test('a sector is known since it was there first, by the fewest of each minute', () => {
+test("records each minute's lowest active share, from when a sector first came online", () => {
   const history = new History(2);
   const take = (second: number, active: readonly number[], impedanceMs: readonly number[]): void =>
     history.record(second * 1_000, active, [300, 300], impedanceMs);

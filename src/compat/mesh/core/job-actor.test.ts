@@ -27,14 +27,14 @@ const out = {
 } as unknown as Effects;
 const at = (now: number): Context => ({ now }) as Context;
 
-function say<T>(contract: Contract<T>, data: T, now = NOON): Json {
+function deliver<T>(contract: Contract<T>, data: T, now = NOON): Json {
   expect(contract.explain(data)).toEqual([]);
   actor.handle({ kind: 'message', envelope: { type: contract.type, data } as Envelope }, at(now), out);
   return answered;
 }
 const job = (number: number): Job => actor.query({ ask: 'job', job: number }) as Job;
 const onCall = (name: string, from: number, to: number, consents: string[] = []): Json =>
-  say(mesh.OnCallIntent, {
+  deliver(mesh.OnCallIntent, {
     name,
     agent: 1,
     capabilities: ['judgment', ...consents],
@@ -43,7 +43,7 @@ const onCall = (name: string, from: number, to: number, consents: string[] = [])
     offset_min: 0,
   });
 const ask = (capability: string, until: number, agent?: number, everybody = false): Json =>
-  say(mesh.AssignIntent, {
+  deliver(mesh.AssignIntent, {
     text: 'may we?',
     everybody,
     capability,
@@ -55,14 +55,14 @@ const ask = (capability: string, until: number, agent?: number, everybody = fals
   });
 
 describe('jobs', () => {
-  test('an answer that is too long says how much of it was not kept', () => {
+  test('reports how much of an oversized answer was dropped', () => {
     onCall('ann', 9, 17);
     ask('judgment', NOON + 4 * HOUR);
-    say(mesh.AnswerIntent, { job: 1, answer: 'a'.repeat(4050), by: 'ann' });
+    deliver(mesh.AnswerIntent, { job: 1, answer: 'a'.repeat(4050), by: 'ann' });
     expect(job(1).answer).toBe(`${'a'.repeat(4000)}\n[50 more characters were not kept]`);
   });
 
-  test('a question goes to who is on call, then to the next one too, and the first answer counts', () => {
+  test('escalates a question to the next on-call user, and takes the first answer', () => {
     onCall('ann', 9, 17);
     onCall('bob', 13, 20);
     ask('judgment', NOON + 4 * HOUR);
@@ -70,9 +70,9 @@ describe('jobs', () => {
     expect(timers.get('job/1')).toBe(NOON + 2 * HOUR);
     actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 2 * HOUR), out);
     expect(job(1).asked).toEqual(['ann', 'bob']);
-    say(mesh.AnswerIntent, { job: 1, answer: 'yes', by: 'bob' }, NOON + 3 * HOUR);
+    deliver(mesh.AnswerIntent, { job: 1, answer: 'yes', by: 'bob' }, NOON + 3 * HOUR);
     expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'bob' });
-    expect(say(mesh.AnswerIntent, { job: 1, answer: 'no', by: 'ann' })).toMatchObject({ refused: expect.any(String) });
+    expect(deliver(mesh.AnswerIntent, { job: 1, answer: 'no', by: 'ann' })).toMatchObject({ refused: expect.any(String) });
   });
 
   test('an alarm goes to everybody who is on call, at once', () => {
@@ -84,7 +84,7 @@ describe('jobs', () => {
     expect(job(1).asked).toEqual(['ann', 'bob']);
   });
 
-  test('waits for a window that begins in time, is refused where none does, and expires', () => {
+  test('a job waits for an on-call window, is refused if none starts in time, and expires', () => {
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.stringContaining('no one is on call') });
     onCall('eve', 18, 20);
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.any(String) });
@@ -96,13 +96,13 @@ describe('jobs', () => {
     expect(job(1)).toMatchObject({ state: 'expired', answer: 'eve did not answer in time' });
   });
 
-  test('what somebody consented to is not asked', () => {
+  test('does not ask about an action that the user has already consented to', () => {
     onCall('ann', 9, 17, ['deploy']);
     ask('deploy', NOON + HOUR);
     expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'ann (approved in advance)' });
   });
 
-  test('a program ends its job with what came of it, also after a crash', () => {
+  test("a program's job ends with its outcome, also after a crash", () => {
     ask('reasoning', NOON + HOUR, 812);
     expect(started).toMatchObject([{ name: 'mesh-jobs.run', kind: 'once', payload: { job: 1, agent: 812 } }]);
     const again = new JobActor();

@@ -7,18 +7,18 @@ function after(...rounds: (readonly number[])[]) {
   return times;
 }
 
-test('an agent has no lead until it has prepared, or after it has missed', () => {
+test('an agent has no lead time before its first prepare or after a miss', () => {
   const times = after([100, 200]);
   times.forget(1);
   expect([0, 1, 2].map(times.leads())).toEqual([250, null, null]);
 });
 
-test('steady agents get their own leads from the third operation on', () => {
+test('steady agents get individual lead times from the third operation on', () => {
   expect([0, 1].map(after([80, 59_980]).leads())).toEqual([74_975, 74_975]);
   expect([0, 1].map(after([80, 59_980], [80, 59_980]).leads())).toEqual([125, 75_000]);
 });
 
-test('durations that do not belong to an agent give every agent a lead that covers the slowest', () => {
+test('when durations vary independently of the agent, every lead time covers the slowest', () => {
   const leadOf = after([100, 5_000, 100], [5_000, 100, 100]).leads();
   for (const agent of [0, 1, 2]) expect(leadOf(agent)).toBeGreaterThan(5_000);
 });

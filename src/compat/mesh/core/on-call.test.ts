@@ -9,7 +9,7 @@ const person = (from: number, to: number, days = [1, 2, 3, 4, 5]) => ({
 });
 
 describe('on-call windows', () => {
-  test('are local time, and end when they say', () => {
+  test('use local time and end at the stated time', () => {
     const office = person(9, 17);
     expect(isOnCall(office, at('2026-12-18T08:00:00Z'))).toBe(true); // Friday, 9:00 there
     expect(isOnCall(office, at('2026-12-18T07:59:00Z'))).toBe(false);
@@ -19,7 +19,7 @@ describe('on-call windows', () => {
     expect(nextOnCall(office, at('2026-12-18T01:00:00Z'))).toBe(at('2026-12-18T08:00:00Z'));
   });
 
-  test('go over midnight, into the day after', () => {
+  test('can span midnight', () => {
     const night = person(22, 6, [5]);
     expect(isOnCall(night, at('2026-12-18T21:30:00Z'))).toBe(true);
     expect(isOnCall(night, at('2026-12-19T04:59:00Z'))).toBe(true);

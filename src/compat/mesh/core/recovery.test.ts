@@ -4,7 +4,7 @@ import { type Incident, Recovery } from './recovery.ts';
 
 const HOUR_MS = 3_600_000;
 
-test('what comes again and again is one incident a day, which counts', () => {
+test('merges a recurring failure into one incident per day, with a count', () => {
   const recovery = new Recovery();
   const written = new Map<string, unknown>();
   const out = { put: (_: string, key: string, value: unknown) => written.set(key, value) } as unknown as Effects;

@@ -13,12 +13,12 @@ const settled = (registry: Registry): Registry => {
   return registry;
 };
 
-test('the score grows with the lead, is 500 at 500 ms and 800 at 2 s', () => {
+test('the score grows with the lead time: 500 at 500 ms and 800 at 2 s', () => {
   expect([0, 100, 500, 2_000, 4_500, Infinity].map(impedanceScore)).toEqual([0, 167, 500, 800, 900, 1_000]);
   expect(() => impedanceScore(-1)).toThrow('a lead of -1 ms');
 });
 
-test('a new agent is offline until it is heard, degraded above 2 s of lead, and quarantine does not end by talking', () => {
+test('an agent is offline before its first heartbeat, degraded above 2 s of lead time, and stays quarantined despite heartbeats', () => {
   const registry = small();
   expect(registry.healthState(0)).toBe('offline');
   registry.recordHeartbeat(0, 1_000, 3);
@@ -39,7 +39,7 @@ test('a new agent is offline until it is heard, degraded above 2 s of lead, and 
   expect(registry.counts()).toMatchObject({ active: 0, quarantined: 1, offline: 7 });
 });
 
-test('a heartbeat that comes late does not turn time back', () => {
+test('a delayed heartbeat does not move the last-seen time back', () => {
   const registry = settled(small());
   registry.recordHeartbeat(1, 20_000, 1);
   registry.recordHeartbeat(1, 15_000, 9);
@@ -58,7 +58,7 @@ test('reliability is the share of successes of the last hour', () => {
   expect(registry.reliability(0, 300 * minute)).toBeNull();
 });
 
-test('a capability goes to the least impedance, mesh-wide and in a cluster, and never to a slow or new agent where there is another', () => {
+test('routes a capability to the agent with the lowest impedance, avoiding slow and new agents', () => {
   const registry = settled(small());
   for (let agent = 0; agent < 8; agent++) {
     registry.describe(agent, [{ capability: 'transform' }]);
@@ -76,7 +76,7 @@ test('a capability goes to the least impedance, mesh-wide and in a cluster, and 
   expect(registry.route([{ capability: 'transform' }], 1, { scoreMax: 1_000 })).toEqual({ ok: true, agents: [7] });
 });
 
-test('an unknown capability says that nobody has it', () => {
+test('reports that no agent has an unknown capability', () => {
   expect(settled(small()).route([{ capability: 'llm-inference' }], 1)).toMatchObject({
     ok: false,
     reason: 'no-capable-agent',
@@ -84,7 +84,7 @@ test('an unknown capability says that nobody has it', () => {
   });
 });
 
-test('agents that were added keep what was known of the others', () => {
+test('adding agents preserves the state of existing ones', () => {
   const registry = settled(small());
   registry.describe(3, [{ capability: 'vision' }]);
   registry.topology.add(5, 1);
@@ -94,7 +94,7 @@ test('agents that were added keep what was known of the others', () => {
   expect(registry.route([{ capability: 'vision' }], 1)).toEqual({ ok: true, agents: [3] });
 });
 
-test('one heartbeat of a host tells of all its agents, on our clock, once, and of nobody else', () => {
+test("a host's heartbeat updates only its own agents, once, in the receiver's time", () => {
   const registry = small();
   const last = { sequence: 0 };
   const alive = Uint8Array.of(0b0101);

@@ -81,8 +81,8 @@ const committed = (): mesh.Committed[] =>
 const agentsIn = (messages: readonly { readonly agents: readonly number[] }[]): number[] =>
   messages.flatMap(({ agents }) => agents);
 
-describe('agents as rows', () => {
-  test('all of a host prepare in one message, and commit in one at T', () => {
+describe('the agent table of a host', () => {
+  test('reports all prepares in one message, and all commits in one at the target time', () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     until(rows, 1_120);
@@ -92,7 +92,7 @@ describe('agents as rows', () => {
     expect(Math.max(...rows.depth)).toBe(0);
   });
 
-  test('one that is dead or halted says nothing', () => {
+  test('a dead or halted agent does not reply', () => {
     const rows = rowsOf();
     rows.alive[3] = 0;
     rows.held[4] = 1;
@@ -101,7 +101,7 @@ describe('agents as rows', () => {
     expect(agentsIn(committed())).toEqual([0, 1, 2, 5, 6, 7, 8, 9]);
   });
 
-  test('who is halted while it waits or works does nothing at T, also when it may go on before, and its program hears of it', async () => {
+  test("a halt aborts an agent's call and prevents its commit, even if it is resumed before the target time", async () => {
     const call = ({ agent, signal }: AgentCall): unknown =>
       agent !== 2 ? 'done' : new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
     const rows = rowsOf({ ms: () => 0, call }, 3);
@@ -119,7 +119,7 @@ describe('agents as rows', () => {
     expect([...rows.depth]).toEqual([0, 0, 0]);
   });
 
-  test('who is ready after T commits then, and says how late', () => {
+  test('an agent that is ready after the target time commits then and reports its delay', () => {
     const rows = rowsOf({ ms: (agent) => (agent === 7 ? 130 : 5), call: null });
     rows.prepare(prepare(), 'root', 1_000);
     until(rows, 1_200);
@@ -129,7 +129,7 @@ describe('agents as rows', () => {
     expect(late!.off_us[0]).toBeGreaterThanOrEqual(30_000);
   });
 
-  test('where the gate is stopped at T, the loop commits in its place, once', () => {
+  test('the event loop commits once if the commit gate is stalled at the target time', () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     until(rows, 1_050);
@@ -144,7 +144,7 @@ describe('agents as rows', () => {
     expect(committed()).toHaveLength(1);
   });
 
-  test('a broadcast is known by who committed it; who missed one before is in conflict and keeps its context', () => {
+  test('a broadcast updates the context, except that an agent which missed an earlier one reports a conflict', () => {
     const rows = rowsOf();
     rows.prepare(prepare({ verb: 'sync', payload: { text: 'one', context: 0 }, runs: [0, 9] }), 'root', 1_000);
     until(rows, 1_120);
@@ -161,7 +161,7 @@ describe('agents as rows', () => {
     expect(conflict.conflicts).toMatchObject([{ agent: 9, type: 'CONTEXT_DIVERGENCE', expected: contextText(first) }]);
   });
 
-  test('a later T moves the gate, an abort ends it, and a standby that is not needed stands down', () => {
+  test('applies a postponement and an abort, and releases an unneeded standby', () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     rows.prepare(prepare({ runs: [2, 1], stands_for: [8] }), 'root', 1_000);
@@ -180,7 +180,7 @@ describe('agents as rows', () => {
     expect(Math.max(...rows.depth)).toBe(0);
   });
 
-  test('a broadcast that is told again changes nothing', () => {
+  test('ignores a redelivered broadcast', () => {
     const rows = rowsOf();
     for (const operation of ['o', 'again']) {
       rows.prepare(prepare({ operation, verb: 'sync', payload: { text: 'one', context: 0 }, target: now + 100 }), 'root', now);
@@ -190,7 +190,7 @@ describe('agents as rows', () => {
     expect(said.filter(({ contract }) => contract === mesh.ConflictEvent)).toEqual([]);
   });
 
-  test('who begins anew knows nothing, also of what it was ready for, and is told how much is left out', async () => {
+  test('a reloaded agent loses its context and prepared work, and learns how many broadcasts were dropped', async () => {
     const seen: Pick<AgentCall, 'agent' | 'text' | 'context' | 'leftOut'>[] = [];
     const call = ({ agent, text, context, leftOut }: AgentCall): void => void seen.push({ agent, text, context, leftOut });
     const rows = rowsOf({ ms: () => 0, call }, 2);
@@ -218,7 +218,7 @@ describe('agents as rows', () => {
     expect([...rows.context]).toEqual([nextContext(two, 'three'), nextContext(two, 'three')]);
   });
 
-  test('who throws at a text when it is told again goes on without it, and the log has each of its words', async () => {
+  test('an agent that throws on a redelivered broadcast skips it, and each error is logged', async () => {
     const call = ({ text }: AgentCall): void => {
       if (text === 'one') throw new Error('never');
     };
@@ -238,7 +238,7 @@ describe('agents as rows', () => {
     expect(conflicts.map(({ expected, received }) => `${expected}: ${received}`)).toEqual(['one: never', 'one: never']);
   });
 
-  test('a call is told T, and is aborted and abandoned a second after the window', async () => {
+  test('a call receives the target time, and is aborted a second after the window', async () => {
     const seen = [];
     const rows = rowsOf({ ms: () => 0, call: (call) => new Promise(() => void seen.push(call)) }, 1);
     rows.prepare(prepare({ runs: [0, 1] }), 'root', 1_000);
@@ -274,7 +274,7 @@ describe('agents as rows', () => {
     ]);
   });
 
-  test('asked again, a host says who committed and of whom nothing will come, and nothing of who is at it', () => {
+  test('a recount lists the agents that committed and those that never will, but not those still working', () => {
     const rows = rowsOf({ ms: (agent) => (agent === 2 ? 5_000 : 5), call: null }, 5);
     rows.prepare(prepare({ runs: [0, 4] }), 'root', 1_000); // the last one never heard of it
     until(rows, 1_050);
@@ -288,7 +288,7 @@ describe('agents as rows', () => {
     ]);
   });
 
-  test('a program that waits says on what, and one that throws is a conflict with its words', async () => {
+  test('reports what a program waits for, and reports a thrown error as a conflict', async () => {
     let release = (): void => {};
     const call = ({ agent, waitingOn }: AgentCall): unknown => {
       if (agent === 1) throw new Error('no such file');

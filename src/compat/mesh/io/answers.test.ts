@@ -9,7 +9,7 @@ test.for([
   [0, '0'],
 ])('the answer of %j is %j', ([value, answer]) => expect(encodeAnswer(value)).toBe(answer));
 
-test('the size limit counts bytes, and names itself', () => {
+test('the size limit counts bytes and is named in the error', () => {
   expect(encodeAnswer('x'.repeat(ANSWER_BYTES_MAX))).toHaveLength(ANSWER_BYTES_MAX);
   expect(() => encodeAnswer('é'.repeat(ANSWER_BYTES_MAX))).toThrow('has 2097152 bytes; the limit is 1048576');
 });

@@ -4,7 +4,7 @@ import { BroadcastTracker } from './broadcast-tracker.ts';
 
 const ONE = nextContext(0, 'one');
 
-test('a text is given once in a life, however often and while it is told', async () => {
+test('delivers a broadcast once per agent lifetime, despite repeated and concurrent sends', async () => {
   const given = new BroadcastTracker();
   const texts: string[] = [];
   const hear = (text: string): string => `${text} is the ${texts.push(text)}th`;
@@ -21,7 +21,7 @@ test('a text is given once in a life, however often and while it is told', async
   expect(texts).toEqual(['one', 'two', 'one', 'two']);
 });
 
-test('a text that a program throws at was not given, and those after it wait', async () => {
+test('a broadcast whose handler throws stays undelivered and blocks later ones', async () => {
   const given = new BroadcastTracker();
   const texts: string[] = [];
   let isFull = true;

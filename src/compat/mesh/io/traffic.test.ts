@@ -14,7 +14,7 @@ function countsOf(mix: Mix, messages: number): Record<string, number> {
   return counts;
 }
 
-test('a mix keeps its shares over any stretch, so that its rate is that of each kind', () => {
+test('a traffic mix keeps the share of each message kind over any interval', () => {
   expect(countsOf('steady', 16_320)).toEqual({
     'mesh.state.heartbeat.v1': 6_000,
     'mesh.intent.coordinate.v1': 10_100,
@@ -24,7 +24,7 @@ test('a mix keeps its shares over any stretch, so that its rate is that of each 
   expect(Object.values(countsOf('burst', 90))).toEqual([30, 30, 30]);
 });
 
-test('traffic ends when each message was taken or refused, and says which were refused and why', async () => {
+test('traffic ends when every message is accepted or refused, and reports the refusals', async () => {
   const sink = new Sink(6);
   const ids = idSource('00000000000a', 1);
   const kinds = interleaveKinds('burst');

@@ -85,7 +85,7 @@ async function prepared(own, more) {
 }
 
 describe('a module with prepare, commit and abort', () => {
-  test('commits once at T with what it prepared, however often it is told', async () => {
+  test('commits the prepared value once at T, despite duplicate messages', async () => {
     const h = await prepared({}, { verb: 'sync', payload: { text: 'go', context: 0 } });
     h.decide('COMMIT');
     h.prepare();

@@ -4,7 +4,7 @@ import { compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } 
 
 const included = (inner: string, outer: string): unknown => stringsIncluded([compilePattern(inner)!], compilePattern(outer));
 
-describe('patterns as languages', () => {
+describe('inclusion of regular expressions', () => {
   it.each([
     ['^a$', 'a', { answer: 'yes' }],
     ['a', '^a$', { answer: 'no', example: expect.any(String) }],
@@ -19,12 +19,12 @@ describe('patterns as languages', () => {
     ['^[a-c-]$', '^[-abc]$', { answer: 'yes' }],
     ['^a{2,}?$', '^aa+$', { answer: 'yes' }],
     ['[]', '^x$', { answer: 'yes' }],
-  ])('%s in %s', (inner, outer, answer) => {
+  ])('decides whether %s is included in %s', (inner, outer, answer) => {
     expect(included(inner, outer)).toEqual(answer);
   });
 
   it.each(['(a)\\1', '^(?=a)', '\\bword', '(?<n>a)', '\\p{L}', '^(^a)$', 'a{3000}', '(a{1000}){1000}', '[b-a]', 'a**', '\\q'])(
-    'knows that it does not know %s',
+    'answers unknown for %s',
     (pattern) => expect(compilePattern(pattern)).toBeNull(),
   );
 
@@ -35,7 +35,7 @@ describe('patterns as languages', () => {
     expect(stringsIncluded([compilePattern('^[ab]+$')!, lengthLanguage(0, 0)!], null)).toEqual({ answer: 'yes' });
   });
 
-  it('writes words as a pattern that means exactly them', () => {
+  it('builds a pattern that matches exactly the given strings', () => {
     const words = ['a.b', '[x]', 'a|b', '', '\\', '^$', '(1+1)*{2}?/'];
     const pattern = new RegExp(exactStringsPattern(words), 'u');
     expect(words.every((word) => pattern.test(word))).toBe(true);
@@ -43,7 +43,7 @@ describe('patterns as languages', () => {
     expect(pattern.test('axb')).toBe(false);
   });
 
-  it('agrees with the engine: examples are in one and not in the other, and "yes" has no exception', () => {
+  it('agrees with the RegExp engine on inclusions and counterexamples', () => {
     const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '\\d', '(a|b)', '(?:ab|)');
     const counted = fc.tuple(atom, fc.constantFrom('', '*', '+', '?', '{1,2}', '{2}')).map(([part, count]) => part + count);
     const pattern = fc

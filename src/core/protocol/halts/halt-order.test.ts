@@ -87,8 +87,8 @@ const halted = (): HaltLog => {
   return log;
 };
 
-describe('a halt is easy, a resume is hard', () => {
-  it('halts by any one authorised signer and by nobody else', () => {
+describe('halt and resume orders', () => {
+  it('a halt needs the signature of any one authorised signer', () => {
     const log = halted();
     expect(log.inForce(['run/1']).map(({ level }) => level)).toEqual(['HALTED']);
     expect(log.admit(by(halt(2), ['risk', stranger]), AT)).toMatchObject({ reason: 'bad-signature' });
@@ -97,7 +97,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.admit({ order: halt(2, 'global'), signatures: [signed!] }, AT)).toMatchObject({ reason: 'bad-signature' });
   });
 
-  it('resumes by m people of different roles only, together or one after the other, while the first is fresh', () => {
+  it('a resume needs m signers with different roles before the first signature expires', () => {
     const log = halted();
     expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
     expect(log.admit(by(resume(3, 1), ['compliance', risk]), AT)).toBe(null); // the same person in another role
@@ -113,7 +113,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.admit(both({ ...resume(6, 1), at: later }), later)).toMatchObject({ reason: 'duplicate' });
   });
 
-  it('lets the person who froze thaw alone, and nobody else', () => {
+  it('only the user who ordered a freeze can lift it alone', () => {
     const log = new HaltLog(TWO, primitives);
     const thaw = (epoch: number): HaltOrder => ({ ...resume(epoch, 1), share: 100 });
     expect(log.admit(one(halt(1, 'run/1', 'FROZEN')), AT)).toBe(null);
@@ -134,7 +134,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(other.inForce(['run/1'])).toHaveLength(1);
   });
 
-  it('hands the right to sign to others only by those who could resume, and forgets what was half confirmed', () => {
+  it('changing the operators needs the resume quorum, and discards partial confirmations', () => {
     const log = halted();
     const authority: HaltAuthority = { signers: [{ role: 'operator', publicKey: hex(stranger.publicKey) }], resumeNeeds: 1 };
     const change = (epoch: number): HaltOrder => ({ ...halt(epoch, 'global'), kind: 'operators', level: null, authority });
@@ -149,7 +149,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.inForce(null)).toEqual([]);
   });
 
-  it('takes no operators who could never resume', () => {
+  it('rejects a set of operators that could never reach the resume quorum', () => {
     const [a, b, c] = [signer(1), signer(2), signer(3)].map(({ publicKey }) => hex(publicKey)) as [string, string, string];
     const of = (resumeNeeds: number, ...signers: (readonly [string, string])[]): string | null =>
       authorityProblem({ resumeNeeds, signers: signers.map(([role, publicKey]) => ({ role, publicKey })) });
@@ -161,7 +161,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(of(1, ['Risk', a])).toContain('lower-case role');
   });
 
-  it('names one halt of the same scope: never a wider one, never one that killed, never one that is not there', () => {
+  it('a resume must name an existing halt of the same scope that is not a kill', () => {
     const log = halted();
     expect(log.admit(both(resume(2, 1, 'global')), AT)).toMatchObject({ reason: 'denied' });
     expect(log.admit(both(resume(2, 7)), AT)).toMatchObject({ reason: 'not-found' });
@@ -172,7 +172,7 @@ describe('a halt is easy, a resume is hard', () => {
     });
   });
 
-  it('refuses an old resume: it names its epoch and another halt', () => {
+  it('rejects a replayed resume order', () => {
     const log = halted();
     const old = both(resume(2, 1));
     expect(log.admit(old, AT)).toBe(null);
@@ -181,14 +181,14 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.inForce(['run/1'])).toHaveLength(1);
   });
 
-  it('covers sub-agents with the agent that started them, and nothing beside it', () => {
+  it('halting an agent covers its sub-agents and no others', () => {
     expect(withAncestors(['global', 'run/1', 'agent/a/b/c']).toSorted()).toEqual(
       ['agent/a', 'agent/a/b', 'agent/a/b/c', 'global', 'run/1'].toSorted(),
     );
     expect(withAncestors(['agent/ab'])).toEqual(['agent/ab']);
   });
 
-  it('goes 10, 50, 100 after a resume, in this order and by one signer', () => {
+  it('a resume ramps up through 10, 50 and 100 % in order, with one signer per stage', () => {
     const log = halted();
     expect(log.admit(one(stage(2, 1, 50)), AT)).toMatchObject({ reason: 'denied' });
     expect(log.admit(both(resume(2, 1)), AT)).toBe(null);
@@ -199,7 +199,7 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
   });
 
-  it('goes through the stages once, however many halts were resumed, and a thaw skips none', () => {
+  it('ramps up once for several resumed halts, and lifting a freeze skips no stage', () => {
     const log = halted();
     const orders = [halt(2), resume(3, 1), resume(4, 2), halt(5, 'run/1', 'FROZEN'), { ...resume(6, 5), share: 100 }];
     for (const order of orders) expect(log.admit(both(order), AT)).toBe(null);
@@ -208,13 +208,13 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
   });
 
-  it('halts everything for an order that cannot be believed', () => {
+  it('halts everything when an order fails verification', () => {
     const log = new HaltLog(TWO, primitives);
     log.distrust(1, 'row 1 was changed', AT);
     expect(log.inForce(['global'])).toMatchObject([{ level: 'HALTED', order: { by: 'the halt record' } }]);
   });
 
-  it('after any orders holds every halt that no sufficient resume named', () => {
+  it('a halt stays in force until a valid resume names it, for any sequence of orders', () => {
     const step = fc.record({
       kind: fc.constantFrom('halt', 'halt', 'one', 'both'),
       scope: fc.constantFrom('global', 'run/1'),
@@ -246,7 +246,7 @@ describe('a halt is easy, a resume is hard', () => {
   });
 });
 
-describe('a log that follows the one of another machine', () => {
+describe('a halt log that follows another machine', () => {
   const plain = { level: null, names: null, share: 0, scope: 'global' } as const;
   const follow = (epoch: number, authority?: HaltAuthority): HaltOrder => ({
     ...halt(epoch),
@@ -264,7 +264,7 @@ describe('a log that follows the one of another machine', () => {
     return log;
   };
 
-  it('has stages only for work that began before the resume arrived, whatever the other clock says', () => {
+  it('ramps up only work that began before the resume arrived, regardless of the remote clock', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
     expect(log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT)).toBeNull();
@@ -272,7 +272,7 @@ describe('a log that follows the one of another machine', () => {
     expect(log.stage(['global'], AT + 1)).toEqual({ share: 100, names: null });
   });
 
-  it('is halted by it, and only what was signed there ends that', () => {
+  it('applies a remote halt, which only a remotely signed resume ends', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
     expect(log.inForce(null)).toMatchObject([{ level: 'HALTED', order: { epoch: 2, scope: 'global' } }]);
@@ -286,7 +286,7 @@ describe('a log that follows the one of another machine', () => {
     expect(log.admit(both({ ...stage(4, 2, 50), scope: 'global' }), AT)).toBeNull(); // each machine goes back in its own stages
   });
 
-  it('knows no run of the other machine by its own number, and halts by itself as before', () => {
+  it('keeps remote and local runs with the same number apart', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'run/1'))), AT)).toBeNull();
     expect(log.inForce(null)).toEqual([]);
@@ -295,7 +295,7 @@ describe('a log that follows the one of another machine', () => {
     expect(log.inForce(null)).toHaveLength(1);
   });
 
-  it('takes as many to stop following as to end a halt, and then what was halted can be ended here', () => {
+  it('needs the resume quorum to stop following, after which remote halts can be ended locally', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
     expect(log.admit(by(follow(3), ['risk', risk]), AT)).toBeNull();

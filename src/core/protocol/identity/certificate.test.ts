@@ -24,7 +24,7 @@ const DELEGATION: Delegation = { agent: AGENT, host: hostName(A), kinds: ['inten
 const certificate = issueCertificate(DELEGATION, key);
 
 describe('a delegation certificate', () => {
-  it('says after the journey what was said before it', () => {
+  it('round-trips through encoding', () => {
     const kinds = fc.subarray<ContractKind>(['intent', 'event', 'state', 'audit', 'dlq'], { minLength: 1 });
     fc.assert(
       fc.property(kinds, fc.nat(1_000_000), fc.integer({ min: 1, max: CERTIFICATE_LIFE_MAX }), (some, later, life) => {
@@ -37,7 +37,7 @@ describe('a delegation certificate', () => {
     );
   });
 
-  it('is refused with any bit turned, any byte more or less, and never makes its reader throw', () => {
+  it('is rejected without throwing if a bit is flipped or its length changes', () => {
     for (let bit = 0; bit < certificate.length * 8; bit += 3) {
       expect(openCertificate(turned(certificate, bit), realm.ring, T0).ok).toBe(false);
     }
@@ -48,7 +48,7 @@ describe('a delegation certificate', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 700 }), (bytes) => !openCertificate(bytes, realm.ring, T0).ok));
   });
 
-  it('is refused when somebody else signs for the agent, an unknown or a revoked one included', () => {
+  it('is rejected if signed by another, unknown or revoked key', () => {
     for (const other of [hostKey, realm.authority]) {
       const forged = issueCertificate(DELEGATION, other);
       expect(openCertificate(forged, realm.ring, T0)).toMatchObject({ ok: false, refusal: { reason: 'bad-signature' } });
@@ -68,7 +68,7 @@ describe('a delegation certificate', () => {
     expect(of(0)).toThrow('a certificate must be valid for');
   });
 
-  it('lets the host say what it names, for whom it names, in its time and the skew around it', () => {
+  it('authorises only the named messages and agent, within its validity plus clock skew', () => {
     const said = { agent: AGENT, host: hostName(A), kind: 'intent' } as const;
     const reason = (change: object, now: number): string | undefined =>
       checkDelegation(DELEGATION, { ...said, ...change }, now)?.reason;
@@ -82,7 +82,7 @@ describe('a delegation certificate', () => {
     expect(reason({}, DELEGATION.until + 2000)).toBe('expired');
   });
 
-  it('does not cover intents with a risk, nor what has to be signed by itself', () => {
+  it('does not cover risky intents or messages that need their own signature', () => {
     expect(needsOwnSignature({ kind: 'intent', risk: 'gated', signing: 'frame' })).toBe(true);
     expect(needsOwnSignature({ kind: 'event', risk: 'open', signing: 'each' })).toBe(true);
     expect(needsOwnSignature({ kind: 'intent', risk: 'open', signing: 'session' })).toBe(false);

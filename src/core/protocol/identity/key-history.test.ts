@@ -19,7 +19,7 @@ const admission = admitMember({ member, from: T0, until: T0 + KEY_LIFE_MAX, key:
 const succession = succeedKey({ member, from: change, until: change + KEY_LIFE_MAX, key: second }, first);
 
 /** What the ledger of a host says that joined when the first key was long over. */
-function late(withTimes: boolean): readonly (string | null)[] {
+function replayOnLateJoiner(withTimes: boolean): readonly (string | null)[] {
   const history = new KeyHistory(crypto);
   const joined = change + KEY_LIFE_MAX - 1;
   const since = (at: number): { at?: number } => (withTimes ? { at } : {});
@@ -31,13 +31,13 @@ function late(withTimes: boolean): readonly (string | null)[] {
   return facts.map((fact) => history.next(utf8(JSON.stringify(fact)), joined));
 }
 
-describe('keys as a ledger tells of them', () => {
-  it('were good in their time, also for a host that joined after it', () => {
-    expect(late(true)).toEqual([null, null, null]);
-    expect(late(false).slice(1)).not.toContain(null); // without their times they cannot be judged, and are not believed
+describe('key history from a ledger', () => {
+  it('validates keys at their recorded times, also on a host that joined later', () => {
+    expect(replayOnLateJoiner(true)).toEqual([null, null, null]);
+    expect(replayOnLateJoiner(false).slice(1)).not.toContain(null); // without their times they cannot be judged, and are not believed
   });
 
-  it('do not count from a time after the entry that tells of them', () => {
+  it('never dates a key later than the ledger entry that records it', () => {
     const history = new KeyHistory(crypto);
     const body = { authority: 'operator', publicKey: hex(operator.publicKey), at: T0 + 1000 };
     expect(history.next(utf8(JSON.stringify(body)), T0)).toBe(null);

@@ -22,7 +22,7 @@ const verify = (ring: KeyRing, key: Signer, at: number): string | null =>
   ring.verify(key.id, 'frame', BYTES, key.sign('frame', BYTES), at)?.reason ?? null;
 
 describe('a key in the ring', () => {
-  it('is pending, active and verify-only in turn, and old times keep their answer', () => {
+  it('moves from pending to active to verify-only, and keeps its state for past times', () => {
     const { ring, key } = setUp();
     const next = fresh(2);
     const change = T0 + KEY_ROTATION;
@@ -37,7 +37,7 @@ describe('a key in the ring', () => {
     expect(ring.keyAt(fresh(99).id, T0)).toBe(null);
   });
 
-  it('is believed from the skew before its time to the overlap after it, and at no other', () => {
+  it('is trusted only during its validity, extended by clock skew and the rotation overlap', () => {
     const { ring, key } = setUp();
     const end = T0 + KEY_LIFE_MAX;
     expect(
@@ -47,7 +47,7 @@ describe('a key in the ring', () => {
     expect(() => new KeyRing([], crypto, TTL_MAX + SKEW - 1)).toThrow('loses messages');
   });
 
-  it('begins something new only while it is active, give or take the skew', () => {
+  it('counts as active only during its validity, allowing for clock skew', () => {
     const { ring, key } = setUp();
     const end = T0 + KEY_LIFE_MAX;
     const answers = [T0 - SKEW - 1, T0 - SKEW, end + SKEW - 1, end + SKEW].map((at) => ring.isActive(key.id, at));
@@ -55,7 +55,7 @@ describe('a key in the ring', () => {
     expect(ring.isActive(fresh(9).id, T0)).toBe(false);
   });
 
-  it('is not believed any more from the moment since which an authority revokes it, also for what is past', () => {
+  it('is untrusted from the revocation time that an authority sets, also retroactively', () => {
     const { ring, key, authority } = setUp();
     const since = T0 + 5000;
     const record = revokeKey({ member: NAME, from: since, about: key.id }, authority);
@@ -71,7 +71,7 @@ describe('a key in the ring', () => {
     expect(ring.keyAt(key.id, since)?.state).toBe('revoked');
   });
 
-  it('can be given up by its member, but what it has said stays said', () => {
+  it('can be revoked by its owner without invalidating earlier signatures', () => {
     const { ring, key } = setUp();
     const at = T0 + 10_000;
     expect(ring.apply(revokeKey({ member: NAME, from: T0, about: key.id }, key), at)).toBe(null);
@@ -79,7 +79,7 @@ describe('a key in the ring', () => {
     expect(ring.keyAt(key.id, at)?.state).toBe('revoked');
   });
 
-  it('does not begin before its record is in the log, whatever the record says', () => {
+  it('cannot be backdated to before its record entered the log', () => {
     const { ring, authority } = setUp();
     const key = fresh(3);
     const record = admitMember({ member: hostName(B), from: T0, until: until(T0), key }, authority);
@@ -92,7 +92,7 @@ describe('a key in the ring', () => {
 describe('a membership record', () => {
   const refusalOf = (ring: KeyRing, record: Uint8Array, at = T0): string | null => ring.apply(record, at)?.reason ?? null;
 
-  it('is refused with any bit turned or byte missing, and leaves the ring as it was', () => {
+  it('is rejected if corrupted or truncated, leaving the key ring unchanged', () => {
     const { ring, key, authority } = setUp();
     const next = fresh(2);
     const records = [
@@ -110,7 +110,7 @@ describe('a membership record', () => {
     expect(ring.memberOf(next.id)).toBe(null);
   });
 
-  it('of an admission comes from an authority and nobody else', () => {
+  it('must be signed by an authority to admit a member', () => {
     const { ring, key, authority } = setUp();
     const stranger = fresh(8);
     const admit = (signer: Signer, from = T0): Uint8Array =>
@@ -121,7 +121,7 @@ describe('a membership record', () => {
     expect(refusalOf(ring, admit(authority))).toBe('duplicate');
   });
 
-  it('of an admission can be asked for from another machine: nothing until it is granted, and as if made in one place then', () => {
+  it('can be requested from another machine, and is valid only once an authority grants it', () => {
     const { ring, authority, key } = setUp();
     const admission = { member: hostName(B), from: T0, until: until(T0), key: fresh(2) };
     const request = requestAdmission(admission, authority.id);
@@ -138,7 +138,7 @@ describe('a membership record', () => {
     expect(refusalOf(ring, grantAdmission(request, decided, authority)!)).toBe(null);
   });
 
-  it('shows that the member holds its key: a key of somebody else cannot be claimed', () => {
+  it('must prove that the member owns its key', () => {
     const { ring, authority } = setUp();
     const victim = fresh(2);
     const record = admitMember(
@@ -153,7 +153,7 @@ describe('a membership record', () => {
     expect(ring.apply(record, T0)?.detail).toContain('not signed by the new key');
   });
 
-  it('of a succession comes from the active key of the same member, once', () => {
+  it("rotates a key only once, signed by the same member's active key", () => {
     const { ring, key, authority, member } = setUp();
     const other = member(hostName(B), 4);
     const succeed = (signer: Signer, fill: number, name = NAME): Uint8Array =>
@@ -168,7 +168,7 @@ describe('a membership record', () => {
     expect(refusalOf(ring, succeed(fresh(5), 7), T0 + 10)).toBe(null);
   });
 
-  it('of a revocation comes from an authority or the member, about a key of that member', () => {
+  it("revokes a member's key only if signed by an authority or that member", () => {
     const { ring, key, authority, member } = setUp();
     const other = member(hostName(B), 4);
     const revoke = (signer: Signer, about: Signer, name = NAME): Uint8Array =>
@@ -183,7 +183,7 @@ describe('a membership record', () => {
     expect(refusalOf(ring, next)).toBe('bad-signature'); // a revoked key hands nothing over
   });
 
-  it('gives a key no longer life than the limit', () => {
+  it('cannot exceed the maximum key lifetime', () => {
     const { ring, authority } = setUp();
     const admit = (fill: number, life: number): string | null =>
       refusalOf(ring, admitMember({ member: hostName(B), from: T0, until: T0 + life, key: fresh(fill) }, authority));

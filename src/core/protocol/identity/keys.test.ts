@@ -29,14 +29,14 @@ describe('keys from one seed', () => {
     expect(new Set([...first, ...ids(new KeyChain(new Uint8Array(32).fill(8), crypto))]).size).toBe(18);
   });
 
-  it('follow from the seed as the module says, byte for byte', () => {
+  it('follow the documented derivation byte for byte', () => {
     const { id, publicKey } = new KeyChain(SEED, crypto).key(AGENT, 3);
     const seed = crypto.derive(SEED, utf8('skein/key/1'), Uint8Array.of(0, 0, 0, 3, ...utf8(AGENT)), 32);
     expect(publicKey).toEqual(crypto.keyPair(seed).publicKey);
     expect(hex(id)).toBe(createHash('sha256').update(publicKey).digest('hex').slice(0, 32));
   });
 
-  it('sign nothing once they were wiped, and the seed that was handed in is not touched', () => {
+  it("cannot sign after being wiped, which leaves the caller's seed intact", () => {
     const chain = new KeyChain(SEED, crypto);
     const key = chain.key(HOST, 0);
     chain.wipe();
@@ -45,7 +45,7 @@ describe('keys from one seed', () => {
     expect(SEED[0]).toBe(7);
   });
 
-  it('are given only to names that hosts and agents have, in generations that fit', () => {
+  it('are derived only for valid host or agent names and generations', () => {
     const chain = new KeyChain(SEED, crypto);
     for (const name of ['a', 'agent:', 'agent:a b', 'agent:ä', `agent:${'x'.repeat(250)}`]) {
       expect(() => chain.key(name, 0)).toThrow('not a valid member name');
@@ -57,7 +57,7 @@ describe('keys from one seed', () => {
 });
 
 describe('a signature', () => {
-  it('holds in its own meaning, for its own bytes and key, and in no other', () => {
+  it('verifies only for its own purpose, bytes and key', () => {
     const [key, other] = [1, 2].map((fill) => new SeedSigner(new Uint8Array(32).fill(fill), crypto));
     fc.assert(
       fc.property(
@@ -75,7 +75,7 @@ describe('a signature', () => {
     );
   });
 
-  it('covers its meaning and the hash of the bytes, as the module says', () => {
+  it('covers its purpose and the hash of the bytes, as documented', () => {
     const seed = new Uint8Array(32).fill(1);
     const bytes = utf8('some bytes');
     const covered = Uint8Array.of(...utf8('skein/frame/1'), 0, ...crypto.hash(bytes));

@@ -11,7 +11,7 @@ import { SenderAuthenticator } from './sender-authentication.ts';
 
 const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), { signing: 'each' });
 
-it("a message with its author's own signature is believed for its ttl and the skew, wherever it is brought, and no longer", async () => {
+it('any receiver accepts a message signed by its author until its TTL plus clock skew has passed', async () => {
   const realm = makeRealm((await openCrypto()).crypto);
   const key = realm.member(hostName(A), 1);
   const speakers = (host: string): SenderAuthenticator =>
@@ -59,21 +59,21 @@ async function listener() {
   };
 }
 
-it('a certificate that was shown counts no longer than the key that signed it', async () => {
+it('a presented certificate expires with the key that signed it', async () => {
   const { ring, authority, shown, heard } = await listener();
   const key = shown(A, 1, T0 + 60_000);
   expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
   expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
 });
 
-it('a dead letter is not handed in again once no key of its sender counts', async () => {
+it('a dead letter cannot be resubmitted once its sender has no valid key', async () => {
   const { ring, authority, shown, retried } = await listener();
   for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries())
     ring.apply(revokeKey({ member: AGENT, from: T0 + 5 + n, about: key.id }, authority), T0);
   expect([retried(T0 + 5), retried(T0 + 6)]).toEqual([undefined, 'bad-signature']);
 });
 
-it('an agent that moved is heard from both hosts, each for as long as its own last certificate says', async () => {
+it("accepts a migrated agent from both hosts until each host's latest certificate expires", async () => {
   const { shown, heard } = await listener();
   shown(A, 1, T0 + 1000);
   shown(B, 2, T0 + 1000);

@@ -12,7 +12,7 @@ const eve = realm.member(EVE, 2);
 const reason = (refusal: { readonly reason: string } | null): string | null => refusal?.reason ?? null;
 
 describe('the signature of one message', () => {
-  it('holds for its author and its bytes, and for nobody and nothing else', () => {
+  it('verifies only for its author and its bytes', () => {
     const bytes = utf8('buy 100');
     const signature = signMessage(bytes, ada);
     expect(verifyMessage(bytes, signature, ADA, realm.ring, T0)).toBe(null);

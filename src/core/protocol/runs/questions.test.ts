@@ -21,7 +21,7 @@ it.each([
   'Ո՞ր մեկը',
   'የትኛው፧',
   '¿Cuál',
-])('a question: %s', (message) => expect(isQuestion(message)).toBe(true));
+])('recognises a question: %s', (message) => expect(isQuestion(message)).toBe(true));
 
 it.each([
   '',
@@ -38,7 +38,7 @@ it.each([
   'See <https://example.com/a?b> and www.example.com/?c.',
   'It calls /search?q=term.',
   'The angle is θ; it is small.',
-])('no question: %s', (message) => expect(isQuestion(message)).toBe(false));
+])('finds no question in: %s', (message) => expect(isQuestion(message)).toBe(false));
 
 it.each([
   ['a question before long options', `Which one? ${'Some words. '.repeat(50)}\n${'- An option.\n'.repeat(50)}`, true],

@@ -25,7 +25,7 @@ describe('projection at the consumer', () => {
     expect(seen.ok && seen.value).toBe(message);
   });
 
-  it('drops at every depth what its schema does not know, says where, and keeps open objects whole', () => {
+  it('drops and reports unknown fields at any depth, but keeps open objects whole', () => {
     const message = Object.freeze({
       id: '1',
       gift: true,
@@ -39,7 +39,7 @@ describe('projection at the consumer', () => {
     });
   });
 
-  it('adds nothing: what is missing or wrong stays refused', () => {
+  it('does not repair missing or invalid fields', () => {
     expect(projectMessage(order, { id: '1', gift: true })).toMatchObject({
       ok: false,
       findings: [expect.stringContaining('lines')],
@@ -55,7 +55,7 @@ describe('projection at the consumer', () => {
     expect(seen.ok && 'admin' in (seen.value as object)).toBe(false);
   });
 
-  it('takes in a union the part that fits whole, else the one that keeps most', () => {
+  it('picks the union member that matches fully, or else the one that keeps most fields', () => {
     const union = defineContract(
       'a.event.b.v1',
       Type.Object(
@@ -73,7 +73,7 @@ describe('projection at the consumer', () => {
     expect(projectMessage(union, { u: { b: 2 } }).ok).toBe(false);
   });
 
-  it('follows references, also to itself, and ends on what is deeper than a message may be', () => {
+  it('follows recursive references, and stops at the maximum message depth', () => {
     const schema = {
       $defs: { node: { type: 'object', properties: { next: { $ref: '#/$defs/node' } }, additionalProperties: false } },
       $ref: '#/$defs/node',
@@ -87,7 +87,7 @@ describe('projection at the consumer', () => {
     expect(new Projector(bundle(schema)).project(deep).value).toBe(deep);
   });
 
-  it('does not look at a leaf once for every way through the unions above it', () => {
+  it('does not revisit a leaf for every path through nested unions', () => {
     let looks = 0;
     const leaf = new Proxy({ op: 'all', more: 1 }, { ownKeys: (target) => ((looks += 1), Reflect.ownKeys(target)) });
     expect(new Projector(bundle(condition)).project(nested(9, leaf))).toEqual({
@@ -97,7 +97,7 @@ describe('projection at the consumer', () => {
     expect(looks).toBeLessThan(200);
   });
 
-  it('goes as deep as a message may be: references and unions are no levels of it', () => {
+  it('does not count references and unions towards the depth limit', () => {
     const { value } = new Projector(bundle(condition)).project(nested(63, { op: 'all', more: 1 }));
     expect(value).toEqual(nested(63, { op: 'all' }));
     expect(new Projector(bundle({ $ref: '#' })).project(value).value, 'a circle ends').toBe(value);
@@ -110,8 +110,8 @@ describe('projection at the consumer', () => {
   });
 });
 
-describe('reasoning about projection', () => {
-  it('takes closed objects for open ones only where nothing depends on how many properties there are', () => {
+describe('projectable schemas', () => {
+  it('exclude those whose constraints are affected by dropping properties', () => {
     const object = { type: 'object', properties: { a: {} }, additionalProperties: false };
     expect(isProjectable(bundle(object))).toBe(true);
     expect(isProjectable(bundle({ anyOf: [object, { type: 'null' }] }))).toBe(true);

@@ -5,7 +5,7 @@ import { CONTRACT_NUMBER_MAX, type ContractIdentity, ContractRegistry, FLEET_CON
 
 const S = (more: object = {}) => Type.Object({ a: Type.Integer(), ...more }, { additionalProperties: false });
 const make = (type: string, minor = 0, more: object = {}): Contract => defineContract(type, S(more), { minor });
-const holding = (...contracts: Contract[]): ContractRegistry => {
+const registryWith = (...contracts: Contract[]): ContractRegistry => {
   const registry = new ContractRegistry();
   for (const contract of contracts) registry.add(contract);
   return registry;
@@ -25,8 +25,8 @@ describe('a registry of contracts', () => {
     expect(registry.identities()[0]).toEqual({ type: 'a.event.a.v1', minor: 0, hash: early!.hash, number: 3 });
   });
 
-  it('takes the same contract twice, but no other one under its name, version or number', () => {
-    const registry = holding(make('a.event.a.v1'));
+  it('accepts the same contract twice, but rejects a different one with its name, version or number', () => {
+    const registry = registryWith(make('a.event.a.v1'));
     registry.add(make('a.event.a.v1'));
     expect(registry.list()).toHaveLength(1);
     expect(() => registry.add(make('a.event.a.v1', 0, { b: Type.String() }))).toThrow('raise minor');
@@ -37,12 +37,12 @@ describe('a registry of contracts', () => {
   });
 });
 
-describe('two hosts that meet', () => {
-  const here = holding(make('a.event.a.v1', 1), make('b.event.b.v2'), make('c.event.c.v1'));
+describe('contract negotiation between two hosts', () => {
+  const here = registryWith(make('a.event.a.v1', 1), make('b.event.b.v2'), make('c.event.c.v1'));
   const told = (...contracts: Contract[]): ContractIdentity[] =>
     contracts.map(({ type, minor, hash }, i) => ({ type, minor, hash, number: 500 + i }));
 
-  it('understand the same schema, project another minor version, and let the unknown become dead letters', () => {
+  it('accepts equal schemas, projects other minor versions and dead-letters unknown contracts', () => {
     const met = here.meet(
       told(
         make('c.event.c.v1'),
@@ -66,12 +66,12 @@ describe('two hosts that meet', () => {
     });
   });
 
-  it('project also what is one minor version behind', () => {
+  it('also projects a contract that is one minor version behind', () => {
     const met = here.meet(told(make('a.event.a.v1', 0)));
     expect(met.ok && met.byNumber.get(500)?.how).toBe('projected');
   });
 
-  it('refuse the session when one version has two meanings', () => {
+  it('refuses the session when one version has two definitions', () => {
     const met = here.meet(told(make('c.event.c.v1', 0, { b: Type.String() })));
     expect(met).toMatchObject({
       ok: false,
@@ -80,14 +80,14 @@ describe('two hosts that meet', () => {
   });
 
   it.each([
-    ['a type twice', [{}, { number: 2 }]],
-    ['a number twice', [{}, { type: 'b.event.b.v1' }]],
+    ['a duplicate type', [{}, { number: 2 }]],
+    ['a duplicate number', [{}, { type: 'b.event.b.v1' }]],
     ['a number out of range', [{ number: 0 }]],
     ['a number that is too large', [{ number: 65_536 }]],
-    ['a type that is none', [{ type: '__proto__' }]],
-    ['a hash that is none', [{ hash: 'abc' }]],
-    ['a minor that is none', [{ minor: 0.5 }]],
-  ])('refuse a list with %s', (_what, rows) => {
+    ['an invalid type', [{ type: '__proto__' }]],
+    ['an invalid hash', [{ hash: 'abc' }]],
+    ['an invalid minor version', [{ minor: 0.5 }]],
+  ])('rejects a contract list with %s', (_what, rows) => {
     const list = rows.map((row) => ({ type: 'a.event.a.v1', minor: 0, hash: 'a'.repeat(64), number: 1, ...row }));
     expect(new ContractRegistry().meet(list)).toMatchObject({ ok: false, refusal: { reason: 'invalid' } });
   });

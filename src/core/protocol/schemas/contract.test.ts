@@ -15,7 +15,7 @@ const Order = Type.Object(
 const route = defineContract('order.intent.route-now.v12', Order, { orderingKey: 'symbol' });
 
 describe('a contract', () => {
-  it('says its domain, kind, name and version', () => {
+  it('exposes its domain, kind, name and version', () => {
     expect(route).toMatchObject({ domain: 'order', kind: 'intent', name: 'route-now', version: 12, durability: 'durable' });
     expect(Object.isFrozen(route)).toBe(true);
   });
@@ -51,7 +51,7 @@ describe('a contract', () => {
     }
   });
 
-  it('takes the same value of its idempotency field for the same deed, in whatever order that was written', () => {
+  it('derives the same idempotency key from equal values, regardless of property order', () => {
     const pay = defineContract('order.intent.pay.v1', Type.Object({ bill: Type.Unknown() }), { idempotency: 'bill' });
     const spoken = { id: 'a'.repeat(32) as Id, source: 'agent:test/a', time: 0, subject: '', audience: 'agent:test/b' };
     const deed = (bill: unknown): string => messageIdentityKey(pay, makeEnvelope(pay, { bill }, spoken));
@@ -65,7 +65,7 @@ describe('a contract', () => {
     expect(odd.check(Object.create({ toString: 1, constructor: 1 }))).toBe(false);
   });
 
-  it('explains a refusal by path, at most ten times, and says nothing about what it accepts', () => {
+  it('reports at most ten validation errors by path, and none for valid data', () => {
     expect(route.explain({ symbol: 'SKN', quantity: 1 })).toEqual([]);
     expect(route.explain({ symbol: 7, quantity: 1 }).join()).toMatch(/^\/symbol: must be string/);
     const list = defineContract('list.event.sent.v1', Type.Array(Type.Integer()));
@@ -107,14 +107,14 @@ describe('the hash of a contract', () => {
 describe('the version of a contract', () => {
   const S = Type.Object({ a: Type.Integer(), title: Type.String() });
 
-  it('has a minor part, which is part of the hash from 1 on', () => {
+  it('has a minor number, which is hashed unless it is 0', () => {
     const hashes = [0, 1, 2].map((minor) => defineContract('a.event.b.v1', S, { minor }).hash);
     expect(new Set(hashes).size).toBe(3);
     expect(defineContract('a.event.b.v1', S).hash).toBe(hashes[0]);
     expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('"minor" must be a non-negative integer, got -1');
   });
 
-  it('does not change with words for people, but with a property that is called like one', () => {
+  it('ignores documentation keywords, but not properties with the same names', () => {
     const hash = (schema: Parameters<typeof defineContract>[1]): string => defineContract('a.event.b.v1', schema).hash;
     const described = Type.Object({ a: Type.Integer({ description: 'how many' }), title: Type.String() }, { title: 'A thing' });
     expect(hash(described)).toBe(hash(S));
@@ -126,7 +126,7 @@ describe('the version of a contract', () => {
 });
 
 describe('the terms of a contract', () => {
-  it('are refused when the ttl is no range', () => {
+  it('are rejected if the TTL range is invalid', () => {
     expect(() => defineContract('a.event.b.v1', Order, { ttlMin: 5000, ttlMax: 1000 })).toThrow(
       'ttlMin (5000 ms) must be between 1 and ttlMax (1000 ms)',
     );

@@ -17,8 +17,8 @@ const written = (T: typeof Type): unknown[] => [
   T.Unknown(),
 ];
 
-describe('the builders of schemas', () => {
-  it('write what TypeBox writes, to the letter, marks that no text shows included', () => {
+describe('schema builders', () => {
+  it('produce exactly what TypeBox produces, including hidden markers', () => {
     const marks = (schemas: unknown[]): unknown[] =>
       schemas.map((each) => ['~kind', '~optional'].map((mark) => (each as Record<string, unknown>)[mark]));
     expect(JSON.stringify(written(Type))).toBe(JSON.stringify(written(TypeBox)));

@@ -52,7 +52,7 @@ describe('a CloudEvent', () => {
     );
   });
 
-  it('looks like this', () => {
+  it('has the expected JSON form', () => {
     expect(event).toEqual({
       specversion: '1.0',
       id: '00000000002a00000003000000000001',
@@ -83,7 +83,7 @@ describe('a CloudEvent', () => {
     });
   });
 
-  it('has attributes as the specification wants them: lower-case names, integers of 32 bits, text, nothing empty', () => {
+  it('has attributes that conform to the specification', () => {
     fc.assert(
       fc.property(envelope, (message) => {
         for (const [name, value] of Object.entries(JSON.parse(written(message)) as Record<string, unknown>)) {
@@ -96,7 +96,7 @@ describe('a CloudEvent', () => {
     );
   });
 
-  it('of somebody else is an envelope with the defaults of what it does not say', () => {
+  it('from another producer gets defaults for its missing attributes', () => {
     expect(read(foreign)).toMatchObject({
       time: Date.UTC(2026, 10, 20, 19, 30),
       data: null,
@@ -112,7 +112,7 @@ describe('a CloudEvent', () => {
     });
   });
 
-  it('of somebody else keeps its id, with or without a time: the same message each time it comes, and the same event on its way back', () => {
+  it('from another producer keeps its id across redelivery and a round trip, with or without a time', () => {
     const ids = fc.oneof(fc.uuid(), fc.constant(idOf(1)), fc.string({ minLength: 1, unit: 'grapheme-ascii' }));
     const times = fc.constantFrom(
       {},
@@ -167,27 +167,23 @@ describe('a CloudEvent', () => {
     ['binary data', { ...foreign, data_base64: 'AA==' }, /the attribute "data_base64"/],
     ['another version', { ...foreign, specversion: '0.3' }, /specversion is not 1.0/],
     ['another content type', { ...foreign, datacontenttype: 'text/xml' }, /datacontenttype is not application\/json/],
-    ['two names for its deed', { ...foreign, id: 'A234-1234', idempotencykey: 'a' }, /omit it to use the id as the key/],
-    ['a cause of another making', { ...foreign, causation: 'A234-1234' }, /an id is not 32 hexadecimal digits/],
+    ['two idempotency keys', { ...foreign, id: 'A234-1234', idempotencykey: 'a' }, /omit it to use the id as the key/],
+    ['an invalid causation id', { ...foreign, causation: 'A234-1234' }, /an id is not 32 hexadecimal digits/],
     ['no source', { ...foreign, source: undefined }, /its source is missing/],
     ['an empty type', { ...foreign, type: '' }, /its type is empty or not a string/],
-    [
-      'a schema that is no hash',
-      { ...foreign, dataschema: 'https://example/schema.json' },
-      /dataschema does not begin with nih:/,
-    ],
+    ['an invalid schema hash', { ...foreign, dataschema: 'https://example/schema.json' }, /dataschema does not begin with nih:/],
     ['a priority of 4', { ...foreign, priority: 4 }, /its priority or routing is invalid/],
     ['a number where text belongs', { ...foreign, ttl: 30 }, /its ttl is empty or not a string/],
     ['a number with a leading zero', { ...foreign, ttl: '030' }, /its ttl is not a decimal string/],
     ['a counter above 48 bits', { ...foreign, sequence: '281474976710656' }, /its sequence is not a decimal string/],
-    ['half a coordination', { ...foreign, arrival: '2026-11-20T19:30:00Z' }, /its verb is missing/],
+    ['incomplete coordination attributes', { ...foreign, arrival: '2026-11-20T19:30:00Z' }, /its verb is missing/],
     ['a coordination without its arrival', { ...foreign, verb: 'act' }, /the attribute "verb"/],
-    ['too much confidence', { ...event, confidence: 1001 }, /its coordination attributes are invalid/],
-    ['a list that is none', { ...foreign, approvals: '{"a":1}' }, /its approvals is not a JSON list/],
+    ['a confidence out of range', { ...event, confidence: 1001 }, /its coordination attributes are invalid/],
+    ['an invalid list', { ...foreign, approvals: '{"a":1}' }, /its approvals is not a JSON list/],
     ['a control character', { ...foreign, subject: 'a\u0007' }, /a control character/],
     ['a name of 1,025 characters', { ...foreign, subject: 'x'.repeat(1025) }, /longer than 1024/],
     ['a list', [foreign], /must be a JSON object/],
-    ['a key twice', `{"specversion":"1.0","specversion":"1.0"}`, /twice in one object/],
+    ['a duplicate key', `{"specversion":"1.0","specversion":"1.0"}`, /twice in one object/],
     ['a number that no double holds', `${JSON.stringify(foreign).slice(0, -1)},"data":1e999}`, /not a finite number/],
     ['data that is too deep', { ...foreign, data: JSON.parse('['.repeat(64) + ']'.repeat(64)) as unknown }, /deeper than 64/],
   ])('is refused with %s', (_, what, why) => {
@@ -202,7 +198,7 @@ describe('a CloudEvent', () => {
       { data: Array.from({ length: 3 }, () => '\n'.repeat(250_000)) },
       /the limit is 1048576/,
     ],
-    ['a time that no calendar has', { time: 2 ** 48 - 1 }, /the years 1970 to 9999/],
+    ['a time out of range', { time: 2 ** 48 - 1 }, /the years 1970 to 9999/],
     ['an empty idempotency key', { idempotencyKey: '' }, /idempotency key is empty/],
   ])('is not written with %s', (_, change, why) => {
     expect(written({ ...orderNumber(1), ...change })).toMatch(why);

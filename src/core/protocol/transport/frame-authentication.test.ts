@@ -32,63 +32,68 @@ function setUp(): Realm & { readonly a: Signer; readonly b: Signer; readonly doo
   return { ...realm, a, b, door: new FrameAuthenticator({ ring: realm.ring, realm: 'test', host: B, since: T0 - MINUTE }) };
 }
 
-const enter = (door: FrameAuthenticator, { claims, bytes, tag }: Sent, now = T0): string | null =>
+const authenticate = (door: FrameAuthenticator, { claims, bytes, tag }: Sent, now = T0): string | null =>
   door.unseal(claims, bytes, tag, now)?.reason ?? null;
 
-describe('a frame under a host key', () => {
-  it('is let in once, in any order inside the window', () => {
+describe('a frame signed with a host key', () => {
+  it('is accepted once, in any order within the replay window', () => {
     const { a, door } = setUp();
     const frames = [3, 1, 2].map((sequence) => send(sealSigned(a, sequence, T0)));
-    for (const frame of frames) expect(enter(door, frame)).toBe(null);
-    for (const frame of frames) expect(enter(door, frame)).toBe('duplicate');
+    for (const frame of frames) expect(authenticate(door, frame)).toBe(null);
+    for (const frame of frames) expect(authenticate(door, frame)).toBe('duplicate');
   });
 
-  it('is refused with a bit turned, and its number stays free for the true one', () => {
+  it('is rejected if a bit is flipped, without using up its sequence number', () => {
     const { a, door } = setUp();
     const frame = send(sealSigned(a, 1, T0));
     for (let bit = 0; bit < frame.bytes.length * 8; bit += 7) {
-      expect(enter(door, { ...frame, bytes: turned(frame.bytes, bit) })).toBe('bad-signature');
+      expect(authenticate(door, { ...frame, bytes: turned(frame.bytes, bit) })).toBe('bad-signature');
     }
-    for (let bit = 0; bit < 512; bit += 5) expect(enter(door, { ...frame, tag: turned(frame.tag, bit) })).toBe('bad-signature');
-    expect(enter(door, frame)).toBe(null);
+    for (let bit = 0; bit < 512; bit += 5)
+      expect(authenticate(door, { ...frame, tag: turned(frame.tag, bit) })).toBe('bad-signature');
+    expect(authenticate(door, frame)).toBe(null);
   });
 
-  it('is refused when its key belongs to another host, is unknown or was revoked, or when it is for somebody else', () => {
+  it('is rejected for a foreign, unknown or revoked key, or another recipient', () => {
     const { a, b, ring, authority, door } = setUp();
-    expect(enter(door, send(sealSigned(b, 1, T0)))).toBe('bad-signature');
-    expect(enter(door, send({ ...sealSigned(a, 1, T0), key: new Uint8Array(16) }))).toBe('bad-signature');
-    expect(enter(door, send(sealSigned(a, 1, T0), { to: 'cccccccccccc' }))).toBe('not-for-me');
-    expect(enter(door, send(sealSigned(a, 1, T0), { authentication: 'stub' }))).toBe('bad-signature');
+    expect(authenticate(door, send(sealSigned(b, 1, T0)))).toBe('bad-signature');
+    expect(authenticate(door, send({ ...sealSigned(a, 1, T0), key: new Uint8Array(16) }))).toBe('bad-signature');
+    expect(authenticate(door, send(sealSigned(a, 1, T0), { to: 'cccccccccccc' }))).toBe('not-for-me');
+    expect(authenticate(door, send(sealSigned(a, 1, T0), { authentication: 'stub' }))).toBe('bad-signature');
     expect(ring.apply(revokeKey({ member: hostName(A), from: T0 + 5, about: a.id }, authority), T0 + 5)).toBe(null);
-    expect(enter(door, send(sealSigned(a, 1, T0)), T0 + 4)).toBe(null);
-    expect(enter(door, send(sealSigned(a, 2, T0)), T0 + 5)).toBe('bad-signature');
+    expect(authenticate(door, send(sealSigned(a, 1, T0)), T0 + 4)).toBe(null);
+    expect(authenticate(door, send(sealSigned(a, 2, T0)), T0 + 5)).toBe('bad-signature');
   });
 
-  it('counts anew in each incarnation and for everybody, and an incarnation that is over does not come back', () => {
+  it('is numbered separately per incarnation and for broadcasts, and rejected from a past incarnation', () => {
     const { a, door } = setUp();
     const frame = (incarnation: number, to: string | null = B): Sent => send(sealSigned(a, 1, T0), { incarnation, to });
-    expect([1, 2, 2, 1, 3].map((incarnation) => enter(door, frame(incarnation)))).toEqual([
+    expect([1, 2, 2, 1, 3].map((incarnation) => authenticate(door, frame(incarnation)))).toEqual([
       null,
       null,
       'duplicate',
       'duplicate',
       null,
     ]);
-    expect([1, 2, 3].map((incarnation) => enter(door, frame(incarnation)))).toEqual(['duplicate', 'duplicate', 'duplicate']);
-    expect([enter(door, frame(3, null)), enter(door, frame(3, null))]).toEqual([null, 'duplicate']);
+    expect([1, 2, 3].map((incarnation) => authenticate(door, frame(incarnation)))).toEqual([
+      'duplicate',
+      'duplicate',
+      'duplicate',
+    ]);
+    expect([authenticate(door, frame(3, null)), authenticate(door, frame(3, null))]).toEqual([null, 'duplicate']);
   });
 });
 
-describe('a frame that was recorded before this host started again', () => {
-  it('is refused though nobody remembers it, also from a clock that is ahead; a newer one is let in', () => {
+describe("a frame replayed from before the host's restart", () => {
+  it("is rejected even if the sender's clock is ahead, while a newer one is accepted", () => {
     const { a, ring, door } = setUp();
     const ahead = T0 + 1999;
     const frames = [send(sealSigned(a, 1, T0)), send(sealSigned(a, 2, ahead))];
-    expect(frames.map((frame) => enter(door, frame))).toEqual([null, null]);
+    expect(frames.map((frame) => authenticate(door, frame))).toEqual([null, null]);
     const again = new FrameAuthenticator({ ring, realm: 'test', host: B, since: T0 + 1 });
-    expect(frames.map((frame) => enter(again, frame, T0 + 5000))).toEqual(['unavailable', 'unavailable']);
-    expect(enter(again, send(sealSigned(a, 3, T0 + 4000)), T0 + 4000)).toBe(null);
-    expect(enter(again, send(sealSigned(a, 4, T0 + 9000)), T0 + 4000)).toBe('invalid');
+    expect(frames.map((frame) => authenticate(again, frame, T0 + 5000))).toEqual(['unavailable', 'unavailable']);
+    expect(authenticate(again, send(sealSigned(a, 3, T0 + 4000)), T0 + 4000)).toBe(null);
+    expect(authenticate(again, send(sealSigned(a, 4, T0 + 9000)), T0 + 4000)).toBe('invalid');
   });
 });
 
@@ -96,39 +101,39 @@ describe('a frame in a session', () => {
   const sessions = (realm: ReturnType<typeof setUp>, fills: [number, number] = [10, 11]): ReturnType<typeof connect> =>
     connect(selfOf(realm, A, realm.a), selfOf(realm, B, realm.b), T0, fills);
 
-  it('is let in once, by the door that knows the session', () => {
+  it('is accepted once, and only by the authenticator that has the session', () => {
     const realm = setUp();
     const [left, right] = sessions(realm);
     const frame = send(sealInSession(left, T0)!);
-    expect(enter(realm.door, frame)).toBe('unavailable');
+    expect(authenticate(realm.door, frame)).toBe('unavailable');
     expect(realm.door.add(right)).toBe(null);
-    expect([enter(realm.door, frame), enter(realm.door, frame)]).toEqual([null, 'duplicate']);
+    expect([authenticate(realm.door, frame), authenticate(realm.door, frame)]).toEqual([null, 'duplicate']);
   });
 
-  it('is refused from another host, for everybody, or back where it came from', () => {
+  it('is rejected if it comes from another host, is broadcast or is reflected to its sender', () => {
     const realm = setUp();
     const [left, right] = sessions(realm);
     realm.door.add(right);
     const other = new FrameAuthenticator({ ring: realm.ring, realm: 'test', host: A, since: T0 - MINUTE });
     other.add(left);
-    expect(enter(realm.door, send(sealInSession(left, T0)!, { from: 'cccccccccccc' }))).toBe('bad-signature');
-    expect(enter(realm.door, send(sealInSession(left, T0)!, { to: null }))).toBe('bad-signature');
-    expect(enter(other, send(sealInSession(left, T0)!, { from: B, to: A }))).toBe('bad-signature');
+    expect(authenticate(realm.door, send(sealInSession(left, T0)!, { from: 'cccccccccccc' }))).toBe('bad-signature');
+    expect(authenticate(realm.door, send(sealInSession(left, T0)!, { to: null }))).toBe('bad-signature');
+    expect(authenticate(other, send(sealInSession(left, T0)!, { from: B, to: A }))).toBe('bad-signature');
   });
 
-  it('still arrives after the next handshake, and not after the one after that', () => {
+  it('stays valid across one further handshake, but not two', () => {
     const realm = setUp();
     const pairs = [10, 20, 30].map((fill) => sessions(realm, [fill, fill + 1]));
     const frames = pairs.map(([left]) => send(sealInSession(left, T0)!));
     realm.door.add(pairs[0]![1]);
     realm.door.add(pairs[1]![1]);
-    expect(enter(realm.door, frames[0]!)).toBe(null);
+    expect(authenticate(realm.door, frames[0]!)).toBe(null);
     realm.door.add(pairs[2]![1]);
-    expect(enter(realm.door, send(sealInSession(pairs[0]![0], T0)!))).toBe('unavailable');
-    expect([enter(realm.door, frames[1]!), enter(realm.door, frames[2]!)]).toEqual([null, null]);
+    expect(authenticate(realm.door, send(sealInSession(pairs[0]![0], T0)!))).toBe('unavailable');
+    expect([authenticate(realm.door, frames[1]!), authenticate(realm.door, frames[2]!)]).toEqual([null, null]);
   });
 
-  it('has room for 4,096 hosts at a time, not for so many in all', () => {
+  it('can come from at most 4,096 hosts at a time, not counting expired sessions', () => {
     const { a, b, door } = setUp();
     const meets = (host: number, since: number): string | undefined => {
       const id = new Uint8Array(Uint32Array.of(host, 0).buffer);
@@ -143,19 +148,19 @@ describe('a frame in a session', () => {
     expect([meets(4096, over - 1), meets(4096, over), meets(4097, over)]).toEqual(['overloaded', undefined, 'overloaded']);
   });
 
-  it('is refused as soon as the key that its sender showed is revoked', () => {
+  it("is rejected as soon as its sender's key is revoked", () => {
     const realm = setUp();
     const [left, right] = sessions(realm);
     realm.door.add(right);
-    expect(enter(realm.door, send(sealInSession(left, T0)!))).toBe(null);
+    expect(authenticate(realm.door, send(sealInSession(left, T0)!))).toBe(null);
     const record = revokeKey({ member: hostName(A), from: T0, about: realm.a.id }, realm.authority);
     expect(realm.ring.apply(record, T0)).toBe(null);
-    expect(enter(realm.door, send(sealInSession(left, T0)!))).toBe('bad-signature');
+    expect(authenticate(realm.door, send(sealInSession(left, T0)!))).toBe('bad-signature');
   });
 });
 
-describe('a frame of the codec', () => {
-  it('goes through the door under a signature and in a session, and not with one bit turned or one byte fewer', () => {
+describe('an encoded frame', () => {
+  it('authenticates by signature or session, unless corrupted or truncated', () => {
     const realm = setUp();
     const [left, right] = connect(selfOf(realm, A, realm.a), selfOf(realm, B, realm.b), T0, [10, 11]);
     realm.door.add(right);

@@ -26,7 +26,7 @@ const note = (n: number, text: unknown): Envelope =>
   makeEnvelope(Noted, { note: text }, { ...orderNumber(n), type: Noted.type, dataschema: Noted.hash, data: { note: text } });
 
 describe('a frame', () => {
-  it('brings every envelope back as it was, under agreed and unknown contracts', () => {
+  it('round-trips every envelope, with negotiated and unknown contracts', () => {
     fc.assert(
       fc.property(fc.array(envelope, { minLength: 1, maxLength: 4 }), (envelopes) => {
         const frame = value(openFrame(frameOf(...envelopes), TABLE, unseal));
@@ -36,7 +36,7 @@ describe('a frame', () => {
     );
   });
 
-  it('says where it comes from, where it goes and under which key', () => {
+  it('names its sender, recipient and key', () => {
     for (const header of [
       SESSION,
       { ...SESSION, to: null },
@@ -73,7 +73,7 @@ describe('a frame', () => {
     );
   });
 
-  it('tells contract, time, ttl and priority before anything else of a message is read', () => {
+  it('exposes contract, time, TTL and priority without decoding the rest of a message', () => {
     const [message] = value(openFrame(frameOf(orderNumber(5)), TABLE, unseal)).messages;
     expect(message).toMatchObject({ contract: RouteOrder, time: 1_700_000_000_005, ttl: 30_000, priority: 1 });
     expect(value(message!.head())).toEqual({ ...orderNumber(5), data: undefined });
@@ -90,7 +90,7 @@ describe('a frame', () => {
   });
 });
 
-describe('a message whose lengths lie, under a right tag', () => {
+describe('an authenticated message with wrong length fields', () => {
   const start = FRAME_HEADER_BYTES;
   /** Two messages, of which the first was changed; sealed again. */
   const bent = (change: (view: DataView) => void): ReturnType<typeof openFrame> => {
@@ -100,7 +100,7 @@ describe('a message whose lengths lie, under a right tag', () => {
     return openFrame(frame, TABLE, unseal);
   };
 
-  it('reads nothing of its neighbour', () => {
+  it('cannot read the bytes of the next message', () => {
     // 15 bytes of its own text follow its names, then 3 zeros of the length of the next message.
     const names = value(
       bent((view) => {
@@ -116,7 +116,7 @@ describe('a message whose lengths lie, under a right tag', () => {
     expect(refusal(numbers[0]!.data()).detail).toMatch('its parts exceed its declared length');
   });
 
-  it('has no audience of more than 1,024 characters, with what it takes from its source', () => {
+  it('is rejected if its audience exceeds 1,024 characters, counting the prefix shared with its source', () => {
     const frame = frameOf({ ...orderNumber(1), audience: 'x'.repeat(1024) });
     const head = (): Result<Envelope> => value(openFrame(frame, TABLE, () => null)).messages[0]!.head();
     expect(head().ok).toBe(true);
@@ -124,7 +124,7 @@ describe('a message whose lengths lie, under a right tag', () => {
     expect(refusal(head()).detail).toMatch('its audience is longer than 1024');
   });
 
-  it('ends where the frame ends, and fills it', () => {
+  it('must end exactly where the frame ends', () => {
     const detail = (length: (real: number) => number): string =>
       refusal(bent((view) => view.setUint32(start, length(view.getUint32(start))))).detail;
     for (const length of [0, 48, 0x7fff_ffff, 0xffff_ffff]) expect(detail(() => length)).toMatch('is truncated');
@@ -135,7 +135,7 @@ describe('a message whose lengths lie, under a right tag', () => {
   });
 });
 
-describe('the tag of a frame', () => {
+describe('the authentication tag of a frame', () => {
   it('covers every byte before it', () => {
     const frame = frameOf(orderNumber(1), orderNumber(2));
     for (let at = 0; at < frame.length; at++) {
@@ -146,7 +146,7 @@ describe('the tag of a frame', () => {
     expect(openFrame(frame, TABLE, unseal).ok).toBe(true);
   });
 
-  it('is checked over exactly these bytes, and before a message or the contracts are looked at', () => {
+  it('is verified before any message or contract is read', () => {
     const frame = frameOf(orderNumber(1));
     frame.fill(0xff, FRAME_HEADER_BYTES, frame.length - 32);
     frame.fill(0xff, 56, 64);
@@ -162,16 +162,16 @@ describe('the tag of a frame', () => {
     expect(seen).toBe(frame.length - 32);
   });
 
-  it('does not make a table of contracts mean another one', () => {
+  it('does not make a frame valid under a different contract table', () => {
     const other = new WireTable([Noted]);
     expect(refusal(openFrame(frameOf(orderNumber(1)), other, unseal)).reason).toBe('unknown-contract');
   });
 });
 
-describe('the limits of a frame', () => {
+describe('frame limits', () => {
   const stub: FrameHeader = { ...SESSION, authentication: 'stub', key: new Uint8Array(0) };
 
-  it('asks to be sent at 256 messages and takes at most 1,000', () => {
+  it('a frame is ready to send at 256 messages and holds at most 1,000', () => {
     const builder = new FrameBuilder(TABLE);
     for (let n = 1; n <= FRAME_MESSAGES_MAX; n++) {
       expect(builder.isDue).toBe(n > FRAME_MESSAGES_FLUSH);
@@ -189,7 +189,7 @@ describe('the limits of a frame', () => {
     expect(refusal(encodeFrame(SESSION, [], TABLE, seal.session)).reason).toBe('invalid');
   });
 
-  it('is refused when it claims 1,001 messages or none, whatever its tag', () => {
+  it('a frame that declares 0 or 1,001 messages is rejected, whatever its tag', () => {
     for (const [count, ok] of [
       [1000, true],
       [1001, false],
@@ -211,7 +211,7 @@ describe('the limits of a frame', () => {
     }
   });
 
-  it('has at most 1 MiB, in memory and on the wire', () => {
+  it('a frame has at most 1 MiB, in memory and on the wire', () => {
     const parts = (last: number): Envelope[] => [
       ...[1, 2, 3].map((n) => note(n, 'x'.repeat(STRING_BYTES_MAX))),
       note(4, 'x'.repeat(last)),
@@ -228,7 +228,7 @@ describe('the limits of a frame', () => {
     expect(refusal(openFrame(larger, TABLE, () => null)).detail).toMatch('1048577 bytes, the limit is 1048576');
   });
 
-  it('leaves a message that does not fit for the next frame, unless none can carry it', () => {
+  it('a message that does not fit waits for the next frame, unless it is too large for any', () => {
     const builder = new FrameBuilder(TABLE);
     for (let n = 1; n <= 3; n++) expect(builder.add(note(n, 'x'.repeat(STRING_BYTES_MAX)))).toBe('added');
     expect(builder.add(note(4, ['€'.repeat(80_000), 'x'.repeat(100_000)]))).toBe('full');
@@ -270,7 +270,7 @@ describe('the limits of a frame', () => {
       { approvals: Array<string>(64).fill('x'.repeat(1024)) },
       /the limit is 65535/,
     ],
-  ])('has envelopes with %s', (_, fits, not, why) => {
+  ])('envelope fields are limited: %s', (_, fits, not, why) => {
     const envelopeWith = (change: Partial<Envelope>): Envelope => ({ ...orderNumber(1), ...change });
     const [message] = value(openFrame(frameOf(envelopeWith(fits)), TABLE, unseal)).messages;
     expect(value(message!.envelope())).toEqual(envelopeWith(fits));

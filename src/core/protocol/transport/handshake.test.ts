@@ -40,7 +40,7 @@ function upTo(left: HandshakeSelf = a, right: HandshakeSelf = b, seeds = 10) {
 }
 
 describe('a handshake', () => {
-  it('gives both sides one session: the same id, each the key that the other expects, each who the other is', () => {
+  it("gives both sides the same session id, matching keys and the peer's identity", () => {
     const [left, right] = connect(a, b, T0, [10, 11]);
     expect(hex(left.id)).toBe(hex(right.id));
     expect([left.peer, right.peer]).toEqual([hostName(B), hostName(A)]);
@@ -51,14 +51,14 @@ describe('a handshake', () => {
     expect(left.receive(right.next(T0)!, bytes, right.tag(bytes), T0)).toBe(null);
   });
 
-  it('gives another session to everybody who brings another fresh key', () => {
+  it('gives a different session for each ephemeral key', () => {
     const ids = [connect(a, b, T0, [10, 11]), connect(a, b, T0, [12, 11]), connect(a, b, T0, [10, 13])].map(([left]) =>
       hex(left.id),
     );
     expect(new Set(ids).size).toBe(3);
   });
 
-  it('is refused with any bit of any message turned, and goes on with the true one', () => {
+  it('rejects a message with a flipped bit, and continues with the genuine one', () => {
     const run = upTo();
     for (let bit = 0; bit < run.hello.length * 8; bit += 3) {
       const { responder } = upTo();
@@ -73,7 +73,7 @@ describe('a handshake', () => {
     expect(run.responder.receive(finish, T0).ok).toBe(true);
   });
 
-  it('never throws and never succeeds on bytes of nobody', () => {
+  it('neither throws nor succeeds on random bytes', () => {
     const run = upTo();
     const other = upTo(a, b, 40);
     other.reply();
@@ -93,7 +93,7 @@ describe('a handshake', () => {
     );
   });
 
-  it('makes one session: what is heard again makes no second one', () => {
+  it('creates no second session from duplicate messages', () => {
     const run = upTo();
     const reply = run.reply();
     expect(run.responder.receive(run.hello, T0).ok).toBe(false);
@@ -103,7 +103,7 @@ describe('a handshake', () => {
     expect(reasonOf(run.responder.receive(finish, T0))).toBe('duplicate');
   });
 
-  it('cannot be finished by whoever recorded an earlier one', () => {
+  it('cannot be completed by replaying an earlier one', () => {
     const first = upTo();
     const reply = first.reply();
     const finish = first.finish(reply);
@@ -114,7 +114,7 @@ describe('a handshake', () => {
     expect(reasonOf(initiator.receive(reply, T0))).toBe('bad-signature');
   });
 
-  it('cannot be turned back on the one who began it', () => {
+  it('cannot be reflected back to its initiator', () => {
     const { initiator, hello } = upTo();
     expect(initiator.receive(hello, T0).ok).toBe(false);
     // A second machine of the same host, which answers what the first began.
@@ -130,7 +130,7 @@ describe('a handshake', () => {
     expect(reasonOf(run.responder.receive(pasted, T0))).toBe('bad-signature');
   });
 
-  it('ends with the host that was meant, not with another member, an agent or a stranger', () => {
+  it('completes only with the intended host', () => {
     const { hello } = upTo();
     const c = selfOf(realm, 'cccccccccccc', keyC);
     expect(reasonOf(Handshake.respond(c, seedOf(30), T0).receive(hello, T0))).toBe('not-for-me');
@@ -147,7 +147,7 @@ describe('a handshake', () => {
     expect(reasonOf(Handshake.respond(b, seedOf(36), T0).receive(begun.hello, T0))).toBe('bad-signature');
   });
 
-  it('is refused to a key that was revoked, at every step', () => {
+  it('rejects a revoked key at every step', () => {
     const own = makeRealm(crypto);
     const [left, right] = [selfOf(own, A, own.member(hostName(A), 1)), selfOf(own, B, own.member(hostName(B), 2))];
     const run = upTo(left, right);
@@ -158,7 +158,7 @@ describe('a handshake', () => {
     expect(reasonOf(Handshake.respond(right, seedOf(50), T0).receive(run.hello, T0))).toBe('bad-signature');
   });
 
-  it('speaks the highest version of both, and nobody between them can make it an older one', () => {
+  it('negotiates the highest common version and cannot be downgraded', () => {
     const [one, two, both] = [
       { min: 1, max: 1 },
       { min: 2, max: 2 },
@@ -197,7 +197,7 @@ describe('a handshake', () => {
     expect(reasonOf(Handshake.respond(b, seedOf(30), T0).receive(low, T0))).toBe('bad-signature');
   });
 
-  it('is over after ten seconds, and hears nothing of clocks that differ more than that and the skew', () => {
+  it('times out after ten seconds, and rejects clocks that differ by more than that plus the skew', () => {
     const run = upTo();
     const reply = run.reply();
     expect(reasonOf(run.initiator.receive(reply, T0 + HANDSHAKE_LIFE))).toBe('expired');

@@ -30,18 +30,18 @@ describe('the replay window', () => {
     );
   });
 
-  it('draws its border between the 1,024th and the 1,025th number from the top', () => {
+  it('covers exactly the latest 1,024 sequence numbers', () => {
     const window = new ReplayWindow();
     window.accept(5000);
     expect(window.refuses(5000 - REPLAY_WINDOW + 1)).toBe(null);
     expect(window.refuses(5000 - REPLAY_WINDOW)?.reason).toBe('duplicate');
   });
 
-  it.each([0, -1, 0.5, Number.NaN, 2 ** 53])('refuses %s, which is no number of a frame', (sequence) => {
+  it.each([0, -1, 0.5, Number.NaN, 2 ** 53])('rejects the invalid sequence number %s', (sequence) => {
     expect(new ReplayWindow().refuses(sequence)?.reason).toBe('invalid');
   });
 
-  it('marks nothing until it is told that the tag held', () => {
+  it('marks a number as seen only after its frame is authenticated', () => {
     const window = new ReplayWindow();
     expect(window.refuses(900)).toBe(null);
     expect(window.refuses(900)).toBe(null);

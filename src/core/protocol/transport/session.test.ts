@@ -32,7 +32,7 @@ const open = (session: PeerSession, { sequence, bytes, tag }: Sealed, now = T0):
   session.receive(sequence, bytes, tag, now)?.reason ?? null;
 
 describe('a session', () => {
-  it('lets an honest peer through with loss and reorder inside the window, and every frame once', () => {
+  it('accepts each frame once despite loss and reordering within the window', () => {
     const journey = fc.array(fc.record({ lost: fc.nat(9), late: fc.nat(200), twice: fc.boolean() }), {
       minLength: 1,
       maxLength: 150,
@@ -52,7 +52,7 @@ describe('a session', () => {
     );
   });
 
-  it('refuses any bit turned in bytes, tag or number, and then still takes the true frame', () => {
+  it('rejects a frame with a flipped bit, and still accepts the genuine one', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 1, maxLength: 400 }),
@@ -75,7 +75,7 @@ describe('a session', () => {
     );
   });
 
-  it('refuses frames of another session and its own in the other direction', () => {
+  it('rejects frames of another session and its own reflected frames', () => {
     const [left, right] = pair();
     const [otherLeft, otherRight] = pair();
     const frame = seal(left, Uint8Array.of(1));
@@ -85,7 +85,7 @@ describe('a session', () => {
     expect(open(right, frame)).toBe(null);
   });
 
-  it('refuses everything from before a restart: the new session has another id and other keys, and counts from 1', () => {
+  it('rejects all frames from before a restart', () => {
     const [left, right] = pair();
     const old = [seal(left, Uint8Array.of(1)), seal(left, Uint8Array.of(2))];
     expect(open(right, old[0]!)).toBe(null);
@@ -97,7 +97,7 @@ describe('a session', () => {
     expect(open(right, first)).not.toBe(null);
   });
 
-  it('refuses what is older than its window, at the border', () => {
+  it('rejects a frame just outside its replay window', () => {
     const [left, right] = pair();
     const frames = Array.from({ length: REPLAY_WINDOW + 2 }, (_, i) => seal(left, Uint8Array.of(i & 255)));
     expect(open(right, frames.at(-1)!)).toBe(null);
@@ -105,7 +105,7 @@ describe('a session', () => {
     expect(open(right, frames[1]!)).toBe('duplicate');
   });
 
-  it('is due for renewal before it ends, ends for the sender first, and for the receiver a minute later', () => {
+  it('is due for renewal before it expires, and expires a minute later for the receiver than for the sender', () => {
     const [left, right] = pair();
     expect([left.renewalDue(T0 + SESSION_LIFE * 0.75 - 1), left.renewalDue(T0 + SESSION_LIFE * 0.75)]).toEqual([false, true]);
     const last = seal(left, Uint8Array.of(1), T0 + SESSION_LIFE - 1);
@@ -115,7 +115,7 @@ describe('a session', () => {
     expect(open(right, { ...last, sequence: SESSION_FRAMES_MAX + 1 })).toBe('invalid');
   });
 
-  it('seals and takes nothing once it was wiped', () => {
+  it('neither seals nor accepts frames after its keys are wiped', () => {
     const [left, right] = pair();
     const frame = seal(left, Uint8Array.of(1));
     right.wipe();

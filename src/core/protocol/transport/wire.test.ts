@@ -31,22 +31,22 @@ function read(
   return from.isDone ? { value } : from.problem || 'something is left over';
 }
 
-function thereAndBack(shape: Shape, value: unknown): unknown {
+function roundTrip(shape: Shape, value: unknown): unknown {
   const lanes = written(shape, value);
   return typeof lanes === 'string' ? lanes : read(shape, lanes.numbers, lanes.text);
 }
 
 describe('a payload on the wire', () => {
-  it('comes back as it was, under whatever schema takes it', () => {
+  it('round-trips under any schema that accepts it', () => {
     fc.assert(
       fc.property(valueUnderSchema, ({ schema, value }) => {
-        expect(thereAndBack(shapeOf(schema), value)).toEqual({ value });
+        expect(roundTrip(shapeOf(schema), value)).toEqual({ value });
       }),
       { numRuns: 500 },
     );
   });
 
-  it('holds no field name and no type, in an order that both hosts know', () => {
+  it('encodes fields in a fixed order, without names or types', () => {
     const lanes = written(compileShape(RouteOrder), orderNumber(7).data);
     if (typeof lanes === 'string') throw new Error(lanes);
     expect(hex(lanes.numbers)).toBe(
@@ -65,7 +65,7 @@ describe('a payload on the wire', () => {
     expect(new TextDecoder().decode(lanes.text)).toBe('acc-7SKEINafast');
   });
 
-  it('is refused when it would not come back as it was', () => {
+  it('is rejected if it would not round-trip', () => {
     const Point = Type.Object({ x: Type.Integer(), y: Type.Optional(Type.Integer()) }, { additionalProperties: false });
     const cases: [TSchema, unknown, RegExp][] = [
       [Point, { x: 1, z: 2 }, /a field that its contract does not allow/],
@@ -82,7 +82,7 @@ describe('a payload on the wire', () => {
       [Type.Object({ toString: Type.String() }, { additionalProperties: false }), {}, /the field toString is missing/],
     ];
     for (const [schema, value, why] of cases) expect(written(shapeOf(schema), value)).toMatch(why);
-    expect(thereAndBack(shapeOf(Point), { x: 1, y: undefined }), 'undefined is a field that is not there').toEqual({
+    expect(roundTrip(shapeOf(Point), { x: 1, y: undefined }), 'undefined is a field that is not there').toEqual({
       value: { x: 1 },
     });
   });
@@ -93,7 +93,7 @@ describe('a payload on the wire', () => {
     [Type.Array(Type.String()), '["\\ud83d","\\ude00","in \\ud800 the middle","\\u0000","😀"]'],
     [Type.Any(), '[19.99,1e+21,5e-324,-9007199254740992]'],
   ])('carries unusual keys, strings and numbers: %#', (schema, text) => {
-    const { value } = thereAndBack(shapeOf(schema), JSON.parse(text)) as { value: unknown };
+    const { value } = roundTrip(shapeOf(schema), JSON.parse(text)) as { value: unknown };
     expect(JSON.stringify(value)).toBe(text);
   });
 
@@ -105,7 +105,7 @@ describe('a payload on the wire', () => {
 
   it('is at most 64 levels deep, the envelope counted', () => {
     const nested = (levels: number): unknown => (levels === 0 ? 0 : [nested(levels - 1)]);
-    expect(thereAndBack(ANY_SHAPE, nested(63))).toEqual({ value: nested(63) });
+    expect(roundTrip(ANY_SHAPE, nested(63))).toEqual({ value: nested(63) });
     expect(written(ANY_SHAPE, nested(64))).toMatch('deeper than 64 levels');
     const bytes = (levels: number): number[] => [...Array.from({ length: levels }, () => [6, 1]).flat(), 3, 0];
     expect(read(ANY_SHAPE, bytes(63))).toEqual({ value: nested(63) });
@@ -118,7 +118,7 @@ describe('a payload on the wire', () => {
       ['x'.repeat(STRING_BYTES_MAX), 'x'.repeat(STRING_BYTES_MAX + 1)],
       ['€'.repeat(STRING_BYTES_MAX / 3), `${'€'.repeat(STRING_BYTES_MAX / 3)}é`],
     ] as const) {
-      expect(thereAndBack(shapeOf(Type.String()), fits)).toEqual({ value: fits });
+      expect(roundTrip(shapeOf(Type.String()), fits)).toEqual({ value: fits });
       expect(written(shapeOf(Type.String()), not)).toMatch('longer than 256 KiB');
       const length: number[] = [];
       for (let rest = not.length; ; rest = rest >> 7) {
@@ -132,7 +132,7 @@ describe('a payload on the wire', () => {
   it('has objects of at most 1,024 fields, none of them twice', () => {
     const wide = (fields: number): unknown => Object.fromEntries(Array.from({ length: fields }, (_, i) => [`k${i}`, null]));
     for (const shape of [ANY_SHAPE, shapeOf(Type.Record(Type.String(), Type.Null()))]) {
-      expect(thereAndBack(shape, wide(KEYS_MAX))).toEqual({ value: wide(KEYS_MAX) });
+      expect(roundTrip(shape, wide(KEYS_MAX))).toEqual({ value: wide(KEYS_MAX) });
       expect(written(shape, wide(KEYS_MAX + 1))).toMatch('1025 fields, the limit is 1024');
     }
     expect(read(shapeOf(Type.Record(Type.String(), Type.Null())), [0x81, 0x08, 0], '')).toMatch('1025 fields');
@@ -141,8 +141,8 @@ describe('a payload on the wire', () => {
   });
 });
 
-describe('bytes that nobody wrote', () => {
-  it('are refused: cut off, left over, or not in the one form of a number', () => {
+describe('malformed payloads', () => {
+  it('are rejected for truncation, trailing bytes or a non-canonical number', () => {
     expect(read(shapeOf(Type.Integer()), [])).toMatch('ends too early');
     expect(read(shapeOf(Type.Integer()), [1, 1])).toMatch('left over');
     expect(read(shapeOf(Type.String()), [1], 'ab')).toMatch('left over');
@@ -184,7 +184,7 @@ describe('bytes that nobody wrote', () => {
           const shape = shapeOf(schema);
           const got = read(shape, numbers, text);
           if (typeof got === 'string') return;
-          expect(thereAndBack(shape, got.value), 'what was accepted can be said again').toEqual(got);
+          expect(roundTrip(shape, got.value), 'what was accepted can be said again').toEqual(got);
         },
       ),
       { numRuns: 1000 },

@@ -44,7 +44,7 @@ it('judges availability after an hour, and follows an outage across a change of 
   expect((await row(next, 'cluster')).value).toBe('unknown yet');
 });
 
-it('does not take forgotten members for a recovery', async () => {
+it('does not count the removal of members as a recovery', async () => {
   const { sector, health, history } = mesh();
   await pass(1);
   Object.assign(sector, { active: 50, lost: 50 });

@@ -12,7 +12,7 @@ function partition(count: number, failed = 0, plan = PLAN): Canary {
   return canary;
 }
 
-it('a partition does not promote a canary while another is unknown or leaves doubt', () => {
+it("a partition does not promote a canary while another partition's result is unknown or inconclusive", () => {
   const { release } = partition(160);
   expect(release.state).toBe('trying');
   expect(fleetStep(PLAN, [release, null])).toBe(null);
@@ -26,7 +26,7 @@ it('partitions that have too few messages each promote a canary together', () =>
   expect(fleetStep(PLAN, [release, release])).toMatchObject({ share: 100 });
 });
 
-it('a missed step is repeated, and neither counts twice nor undoes a rollback', () => {
+it('a missed rollout step is repeated without counting twice or undoing a rollback', () => {
   const plan = { ...PLAN, share: 5 };
   const [ahead, behind] = [partition(0, 0, plan), partition(0, 0, plan)];
   ahead.advance(5, 'fine', 0);

@@ -18,9 +18,7 @@ function permutations<T>(of: readonly T[]): readonly (readonly T[])[] {
 }
 
 describe('replicas with the same operations', () => {
-  it('are equal to the byte in every order of arrival, for four authors, whatever each had seen and did', async ({
-    annotate,
-  }) => {
+  it("are byte-identical for every arrival order of four authors' operations", async ({ annotate }) => {
     await annotate(`${STRIDE === 1 ? 'forty' : 'three'} thousand states`);
     const crypto = cheapCrypto();
     const choices: readonly (Change | 'delete')[] = [{ field: 'text', set: 'x' }, { field: 'tags', remove: 'a' }, 'delete'];
@@ -54,7 +52,7 @@ describe('replicas with the same operations', () => {
     expect(scenarios).toBe(Math.ceil((64 * 27) / STRIDE) * 24);
   }, 60_000);
 
-  it(`show what the plain fold over the union shows, in ${HISTORIES} histories that go wrong in every way (SKEIN_CHAOS_SEED=${SEED})`, async ({
+  it(`match a fold over all operations in ${HISTORIES} histories with injected faults (SKEIN_CHAOS_SEED=${SEED})`, async ({
     annotate,
   }) => {
     await annotate(`${HISTORIES} histories`);

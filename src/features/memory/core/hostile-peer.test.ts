@@ -32,8 +32,8 @@ function traffic(a: Scope, b: Scope): readonly Uint8Array[] {
   return said;
 }
 
-describe('a peer that means harm', () => {
-  it('gets a bounded answer to every message, and breaks nothing, whatever it bends of what honest ones say', () => {
+describe('a malicious peer', () => {
+  it('gets bounded replies and corrupts nothing by sending mutated messages', () => {
     const random = seededRandom('a peer that means harm');
     const said = traffic(filled(1, 40), filled(2, 40));
     const victim = filled(3, 40);
@@ -56,7 +56,7 @@ describe('a peer that means harm', () => {
     expect(again.logs[0]!.length).toBe(victim.logs.find(({ low }) => low === again.logs[0]!.low)!.length);
   });
 
-  it('cannot make a session keep heads without end, or names', () => {
+  it('cannot make a session store unbounded log heads or scope names', () => {
     const scope = filled(1, 3);
     const session = new SyncSession(() => scope);
     const heads = (start: number, cells: number): Uint8Array => {
@@ -77,7 +77,7 @@ describe('a peer that means harm', () => {
     expect(session.receive(named, NOW).send).toHaveLength(1); // `unnamed`, and nothing is kept
   });
 
-  it('cannot hold a host up with more signatures at once than an honest one sends', () => {
+  it('cannot stall a host with an oversized batch of signatures', () => {
     const many = emptyScope(crypto);
     for (let epoch = 0; epoch < 100; epoch++) {
       const writer = writerOf(many, keysOf(crypto, 1), epoch);
@@ -92,7 +92,7 @@ describe('a peer that means harm', () => {
     expect(heard).toMatchObject({ broken: 'the operations from the peer are malformed', changed: [] });
   });
 
-  it('gets a log once, however often it asks in one breath', () => {
+  it('gets a log once, however often one request asks for it', () => {
     const scope = filled(1, 200);
     const [log] = scope.logs;
     const once = new ByteWriter();
@@ -111,7 +111,7 @@ describe('a peer that means harm', () => {
     expect(one.ok && many.ok && many.delta.length).toBe(one.ok && one.delta.length);
   });
 
-  it('pays for every author that it invents', () => {
+  it('is charged quota for every author that it invents', () => {
     const attacker = emptyScope(crypto);
     const writer = writerOf(attacker, keysOf(crypto, 1), 0);
     for (let i = 0; i < 60; i++) {
@@ -128,7 +128,7 @@ describe('a peer that means harm', () => {
     expect(victim.logs.length).toBeLessThan(5000);
   });
 
-  it('of one scope learns nothing about fingerprints of another: each has a salt', () => {
+  it("learns nothing about another scope's fingerprints, because each scope has a salt", () => {
     const [a, b, c] = [filled(1, 5), filled(1, 5), filled(1, 5, { salt: [1, 2] })];
     expect(equalBytes(headCells(a, 16), headCells(b, 16))).toBe(true);
     expect(equalBytes(headCells(a, 16), headCells(c, 16))).toBe(false);

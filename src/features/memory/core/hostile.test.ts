@@ -13,7 +13,7 @@ import { writeValue } from './log/value-codec.ts';
 const NOW = 1_800_000_000_000;
 
 /** A member whose operations are well formed and whose content follows no rule: any field, action, mask, dot, kind. */
-function anything(random: Random, scope: Scope, n: number, length: number): Log {
+function randomLog(random: Random, scope: Scope, n: number, length: number): Log {
   const keys = keysOf(scope.options.crypto, n);
   const log = new Log({ author: keys.publicKey, epoch: 0 }, 0, scope.hash, scope.options.crypto, new Set());
   const others = [0, 1, 2, 3, 9].map((each) => keysOf(scope.options.crypto, each).publicKey);
@@ -57,14 +57,14 @@ function anything(random: Random, scope: Scope, n: number, length: number): Log 
   return log;
 }
 
-describe('what a member signs', () => {
-  it('follows no rule, and still folds to the same state in every order, can be read, and throws nowhere', () => {
+describe('arbitrary signed operations', () => {
+  it('fold to the same readable state in every order, without throwing', () => {
     const crypto = cheapCrypto();
     let [live, refused] = [0, 0];
     for (let seed = 0; seed < 60; seed++) {
       const random = seededRandom(`hostile member/${seed}`);
       const empty = emptyScope(crypto);
-      const segments = [0, 1, 2].map((n) => anything(random, empty, n, 12).segment(0, Infinity)!);
+      const segments = [0, 1, 2].map((n) => randomLog(random, empty, n, 12).segment(0, Infinity)!);
       const scopes = [
         [0, 1, 2],
         [2, 1, 0],
@@ -96,7 +96,7 @@ describe('what a member signs', () => {
     expect([live > 10_000, refused]).toEqual([true, 0]);
   });
 
-  it('is said by a name that anybody can be told, or by its key', () => {
+  it('are attributed to the signing key if the author name is invalid', () => {
     const crypto = cheapCrypto();
     const opened = openScope({ name: 'universal', fields: ENTRY_FIELDS }, { ...emptyScope(crypto).options });
     if (!opened.ok) throw new Error(opened.message);
@@ -112,10 +112,10 @@ describe('what a member signs', () => {
     for (const author of ['', 'x'.repeat(257)]) expect(authorOf(author)).toMatch(/^key\/[0-9a-f]{16}$/);
   });
 
-  it('is read within its bytes, or not at all, whatever the bytes are', () => {
+  it('are parsed within their bounds or rejected', () => {
     const random = seededRandom('headers');
     const crypto = cheapCrypto();
-    const log = anything(random, emptyScope(crypto), 0, 40);
+    const log = randomLog(random, emptyScope(crypto), 0, 40);
     const operation = new OperationReader();
     let read = 0;
     for (let i = 0; i < 4000; i++) {

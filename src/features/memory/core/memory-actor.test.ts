@@ -9,8 +9,8 @@ function learned(host: MemoryHost, agent: string, data: Parameters<MemoryHost['s
   return answer.id!;
 }
 
-describe('what an agent learns', () => {
-  it('is kept where its type belongs, with who said it and how sure that is', () => {
+describe('a learned memory', () => {
+  it('is stored in the scope for its type, with its author and confidence', () => {
     const host = new MemoryHost();
     const id = learned(host, 'ann', { text: 'the build needs node 24', tags: ['build'], confidence: 900 });
     expect(host.engram(id)).toMatchObject({
@@ -28,7 +28,7 @@ describe('what an agent learns', () => {
     expect(host.engram(own)!.scope).toBe('instance/ann/chat-7');
   });
 
-  it('is all there after a crash, to the last record, and can be changed on', () => {
+  it('survives a crash and can still be revised', () => {
     const host = new MemoryHost();
     const ids = Array.from({ length: 40 }, (_, i) => learned(host, 'ann', { text: `fact ${i}` }));
     host.say('ann', memory.RetractIntent, { id: ids[3]! });
@@ -43,7 +43,7 @@ describe('what an agent learns', () => {
     expect(host.engram(ids[3]!)).toBeNull();
   });
 
-  it('bears the time at which it was said, however often its host was started before', () => {
+  it('has the time of its creation, however often the host has restarted', () => {
     const host = new MemoryHost();
     const ids = Array.from({ length: 10 }, (_, i) => {
       host.restart();
@@ -52,7 +52,7 @@ describe('what an agent learns', () => {
     expect(ids.map((id) => host.engram(id)!.changed)).toEqual(ids.map(() => START));
   });
 
-  it('has no more authority than the weakest of what it follows from', () => {
+  it('has no more authority than its weakest source', () => {
     const host = new MemoryHost(0, {
       config: {
         ceilings: { 'agent:test/rumour': 200 },
@@ -67,7 +67,7 @@ describe('what an agent learns', () => {
     expect(host.engram(again)!.status).toBe('inferred');
   });
 
-  it('is not verified by who says it; another one may, and that is evidence', () => {
+  it('can be verified only by another agent, which counts as evidence', () => {
     const host = new MemoryHost(0, {
       config: { defaultScopes: { instant: 'instance', episodic: 'agent', semantic: 'universal', procedural: 'agent' } },
     });
@@ -81,7 +81,7 @@ describe('what an agent learns', () => {
     expect(host.engram(id)!.status).toBe('verified');
   });
 
-  it('is verified in the words that were checked, and in no others, wherever they were changed meanwhile', () => {
+  it('is verified only for the text that was checked, despite concurrent revisions', () => {
     const net = new MemoryNet(2);
     for (const [n, host] of net.hosts.entries()) {
       host.say(host.address, memory.ReplicateIntent, { scope: 'universal', replicas: [net.replica(1 - n)] });
@@ -109,7 +109,7 @@ describe('what an agent learns', () => {
 });
 
 describe('a long episode', () => {
-  it('goes on, and shows what happened last', () => {
+  it('keeps accepting events and shows the latest ones', () => {
     const host = new MemoryHost();
     const events = (hour: number) =>
       Array.from({ length: 32 }, (_, i) => ({ id: `${hour}/${i}`, at: hour * 100 + i, text: 'x'.repeat(4096) }));
@@ -125,7 +125,7 @@ describe('a long episode', () => {
 });
 
 describe('scopes', () => {
-  it('show nothing of one instance to another, nor of one agent to another, and deny what no line allows', () => {
+  it('isolate instances and agents, and deny access that no rule allows', () => {
     const host = new MemoryHost();
     const id = learned(host, 'ann', { text: 'secret', scope: 'instance', instance: 'a' });
     const of = (agent: string, instance?: string) =>
@@ -137,7 +137,7 @@ describe('scopes', () => {
     }
   });
 
-  it('are widened by a copy that has all that was said', () => {
+  it('promotion to a wider scope copies every field of a memory', () => {
     const host = new MemoryHost();
     const why = learned(host, 'ann', { text: 'the disk was full' });
     const events = [{ id: 'e1', at: START, text: 'it fell over' }];
@@ -152,7 +152,7 @@ describe('scopes', () => {
     ]);
   });
 
-  it('are widened by a copy that names its origin, and the original stays', () => {
+  it('promotion to a wider scope keeps the original and names it in the copy', () => {
     const host = new MemoryHost();
     const id = learned(host, 'ann', { text: 'it was a race', type: 'episodic' });
     const copy = host.say('ann', memory.PromoteIntent, { id, scope: 'agent' });
@@ -162,8 +162,8 @@ describe('scopes', () => {
   });
 });
 
-describe('what was said again and again', () => {
-  it('becomes one memory that is true as long as they were, and those of other times stay apart', () => {
+describe('repeated memories', () => {
+  it('are consolidated into one with the same validity, apart from those of other periods', () => {
     const host = new MemoryHost();
     const closed = { text: 'the office is closed', validTo: START - 1 };
     for (const more of [closed, closed, { text: 'the office is closed' }]) learned(host, 'ann', more);
@@ -177,8 +177,8 @@ describe('what was said again and again', () => {
   });
 });
 
-describe('attention', () => {
-  it('ends by itself, also across a crash', () => {
+describe('working memory', () => {
+  it('expires automatically, also across a crash', () => {
     const host = new MemoryHost();
     host.say('ann', memory.AttendIntent, { text: 'look at the tests', keep: 60_000 });
     host.wait(30_000);
@@ -189,8 +189,8 @@ describe('attention', () => {
   });
 });
 
-describe('what was forgotten', () => {
-  it('is gone with all that it was consolidated from, but for what is in use', () => {
+describe('forgetting', () => {
+  it('also erases the sources of a consolidated memory, unless they are in use', () => {
     const host = new MemoryHost();
     const code = { text: 'the door code is 1234' };
     const [first] = Array.from({ length: 20 }, () => learned(host, 'ann', code));
@@ -218,7 +218,7 @@ describe('what was forgotten', () => {
     ).toEqual([used, follows].toSorted());
   });
 
-  it('is gone in every wording that it ever had, on the disk too', () => {
+  it('erases every revision, also on disk', () => {
     const host = new MemoryHost();
     const id = learned(host, 'ann', { text: 'first wording' });
     for (const text of ['second wording', 'third wording']) host.say('ann', memory.ReviseIntent, { id, text });
@@ -227,7 +227,7 @@ describe('what was forgotten', () => {
     expect(texts.join()).not.toContain('wording');
   });
 
-  it('leaves nothing of what an instance attended to, however much that was', () => {
+  it("erases all of an instance's working memory, whatever its size", () => {
     const host = new MemoryHost(0, { config: { retention: 0 } });
     const bytes = (): number => [...host.records.values()].reduce((sum, { text }) => sum + text.length, 0);
     for (let i = 0; i < 1100; i++) {

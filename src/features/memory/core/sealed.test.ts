@@ -8,7 +8,7 @@ const trust = { model: 'uniform', trust: 1000 } as const;
 const WORDS = /kelp|anemone|urchin|limpet/;
 
 /** ann founds it on host 0, ben lives on host 1, and the relay on host 2 is the only one that both hear. */
-function harbour(sealed: 'all' | 'later', others: readonly string[] = []) {
+function sealedFederation(sealed: 'all' | 'later', others: readonly string[] = []) {
   const agents = ['ann', 'ben', 'buoy', ...others];
   const net = new MemoryNet(agents.length, { syncEvery: 1000 });
   const members = agents
@@ -44,9 +44,9 @@ function bytesOf(net: MemoryNet, n: number): string {
   return opened(JSON.stringify([...net.hosts[n]!.records])) + net.wire.map(({ text }) => opened(text)).join('\n');
 }
 
-describe('a sealed federation', () => {
-  it('meets through a relay that holds every byte and reads none of them', () => {
-    const { net, scope, texts, learn } = harbour('all');
+describe('an encrypted federation', () => {
+  it('syncs through a relay that stores the data but cannot read it', () => {
+    const { net, scope, texts, learn } = sealedFederation('all');
     expect(learn(0, 'kelp at quay 4')).toMatchObject({ ok: true });
     expect(learn(1, 'anemone at quay 5')).toMatchObject({ ok: true });
     net.run(5000);
@@ -68,8 +68,8 @@ describe('a sealed federation', () => {
     expect(bytesOf(net, 2)).not.toMatch(WORDS);
   });
 
-  it('is silent to who was revoked, although he gets hold of what is written later', () => {
-    const { net, scope, texts, learn, govern, id } = harbour('all', ['cid']);
+  it('keeps later writes unreadable for a revoked member', () => {
+    const { net, scope, texts, learn, govern, id } = sealedFederation('all', ['cid']);
     net.hosts[3]!.say('cid', memory.JoinIntent, { federation: id, role: 'member', via: net.hosts[0]!.address });
     net.run(3000);
     const before = learn(0, 'kelp') as { id: string };
@@ -86,9 +86,9 @@ describe('a sealed federation', () => {
     expect([before, after].map(({ id: each }) => net.hosts[3]!.engram(each)?.text)).toEqual(['kelp', undefined]);
   });
 
-  it('lets who comes later read everything, or only what comes later', () => {
+  it('lets a new member read either the whole history or only later writes', () => {
     for (const sealed of ['all', 'later'] as const) {
-      const { net, texts, learn, join } = harbour(sealed, ['dora']);
+      const { net, texts, learn, join } = sealedFederation(sealed, ['dora']);
       learn(0, 'kelp');
       net.run(5000);
       join(3);
@@ -99,8 +99,8 @@ describe('a sealed federation', () => {
     }
   });
 
-  it('finds contradictions and erases like any other, and the relay drops the bytes of what was erased', () => {
-    const { net, texts, scope } = harbour('all');
+  it('supports conflict detection and erasure, including on the relay', () => {
+    const { net, texts, scope } = sealedFederation('all');
     const depth = { subject: 'quay 4', relation: 'is', scope };
     const first = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'kelp'.repeat(3000), ...depth, object: '7 m' }) as {
       id: string;
@@ -117,8 +117,8 @@ describe('a sealed federation', () => {
     expect(before - held()).toBeGreaterThan(12_000);
   });
 
-  it('shows what came before its key as soon as the key is there', () => {
-    const { net, texts, learn, govern } = harbour('all');
+  it('decrypts operations that arrived before their key once the key arrives', () => {
+    const { net, texts, learn, govern } = sealedFederation('all');
     const { room } = net.hosts[1]!;
     const handle = room.handle.bind(room);
     let withheld = true;
@@ -136,8 +136,8 @@ describe('a sealed federation', () => {
     expect(texts(1)).toEqual(['kelp']);
   });
 
-  it('has a new key for each of hundreds of hosts, although its founder dies again and again meanwhile', () => {
-    const { net, id, govern } = harbour('all');
+  it('distributes a new key to hundreds of hosts although its founder crashes repeatedly', () => {
+    const { net, id, govern } = sealedFederation('all');
     const [founder] = net.hosts;
     const crowd = Array.from({ length: 100 }, (_, i) => ({ agent: `agent:test/m${i}`, key: i.toString(16).padStart(64, 'a') }));
     for (const { agent, key } of crowd) {
@@ -166,7 +166,7 @@ describe('a sealed federation', () => {
     );
   });
 
-  it('takes no operation that others could read, whoever signs it', () => {
+  it('rejects unencrypted operations from any signer', () => {
     const crypto = cheapCrypto();
     const terms = { ...TERMS, sealed: true };
     const keys = new GroupKeys(crypto);

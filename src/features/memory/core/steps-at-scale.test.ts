@@ -9,8 +9,8 @@ import { Log } from './log/log.ts';
 
 const DAY = 86_400_000;
 
-describe('what came from elsewhere', () => {
-  it('fits the records of its host, however many say how much at once', async ({ annotate }) => {
+describe('replicated writes', () => {
+  it('fit the record size limit, even with many large concurrent revisions', async ({ annotate }) => {
     await annotate('eighteen hosts');
     const net = new MemoryNet(18, { conflicts: { ...DEFAULT_RULES, value: 'fork' } });
     const [a] = net.hosts;
@@ -30,8 +30,8 @@ describe('what came from elsewhere', () => {
   });
 });
 
-describe('a host that lost its disk when the others had cut their logs', () => {
-  it('has their state and what it said itself, whenever it dies while that arrives', async ({ annotate }) => {
+describe('a host that lost its disk after its peers compacted', () => {
+  it('recovers their state and its own writes, even if it crashes during the transfer', async ({ annotate }) => {
     await annotate('dies forty times');
     const net = filled(2, 700, { retention: 0, syncEvery: DAY / 4 });
     const [a, b] = net.hosts;
@@ -60,7 +60,7 @@ describe('a host that lost its disk when the others had cut their logs', () => {
   });
 });
 
-describe('one input', () => {
+describe('the work per input', () => {
   /** Operations that are read take a fraction of a microsecond each, bytes that are put a few nanoseconds. */
   const READS_MAX = 1500;
   const BYTES_MAX = 1_000_000;
@@ -68,7 +68,7 @@ describe('one input', () => {
   afterAll(() => read.mockRestore());
 
   /** The largest inputs by what they were about. */
-  function watched(net: MemoryNet): { readonly most: Map<string, readonly [number, number]> } {
+  function trackPeakWork(net: MemoryNet): { readonly most: Map<string, readonly [number, number]> } {
     const most = new Map<string, readonly [number, number]>();
     for (const host of net.hosts) {
       const handle = host.room.handle.bind(host.room);
@@ -87,13 +87,13 @@ describe('one input', () => {
     }
     return { most };
   }
-  const tooMuch = ({ most }: ReturnType<typeof watched>) =>
+  const tooMuch = ({ most }: ReturnType<typeof trackPeakWork>) =>
     [...most].filter(([, [operations, bytes]]) => operations > READS_MAX || bytes > BYTES_MAX);
 
-  it('does a bounded part of the work, however much there is: taking in, forgetting, cutting', async ({ annotate }) => {
+  it('is bounded for any amount of ingestion, erasure or compaction', async ({ annotate }) => {
     await annotate('two thousand memories and as many revisions, on two hosts');
     const net = filled(2, 2000, { retention: 0, syncEvery: DAY / 4 });
-    const all = watched(net);
+    const all = trackPeakWork(net);
     net.run(5000);
     expect(shown(net, 1)).toBe(shown(net, 0));
     const [first, second] = net.hosts[0]!.engrams();
@@ -110,18 +110,18 @@ describe('one input', () => {
     const [, b] = net.hosts;
     b!.records.clear();
     net.restart(1);
-    const later = watched(net);
+    const later = trackPeakWork(net);
     b!.say(b!.address, memory.ReplicateIntent, { scope, replicas: [0, 1].map((n) => net.replica(n)) });
     net.run(DAY);
     expect(shown(net, 1)).toBe(shown(net, 0));
     expect([...tooMuch(all), ...tooMuch(later)]).toEqual([]);
   });
 
-  it('does so where hundreds answer one question, say the same, or follow from each other', async ({ annotate }) => {
+  it('is bounded for hundreds of conflicting, duplicate or derived memories', async ({ annotate }) => {
     await annotate('eight hundred memories');
     const net = new MemoryNet(1, { endsUndated: false });
     const [host] = net.hosts;
-    const all = watched(net);
+    const all = trackPeakWork(net);
     const learn = (said: object): string =>
       (host!.say('ann', memory.LearnIntent, { text: 'seen', ...said }) as { id: string }).id;
     for (let i = 0; i < 300; i++) {
@@ -145,7 +145,7 @@ describe('one input', () => {
     expect(tooMuch(all)).toEqual([]);
   });
 
-  it('does so where somebody is thrown out whose words counted', async ({ annotate }) => {
+  it('is bounded when a member with many memories is revoked', async ({ annotate }) => {
     await annotate('two thousand memories on three hosts');
     const net = new MemoryNet(3, { syncEvery: 1000 });
     const members = ['bob', 'cid'].map((name) => ({ agent: `agent:test/${name}`, role: 'member', trust: 1000 }) as const);
@@ -161,7 +161,7 @@ describe('one input', () => {
       net.hosts[n]!.say(agent, memory.LearnIntent, { text, scope: `collective/${id}` });
     for (let i = 0; i < 2000; i++) learn(0, 'ann', `fact ${i}`);
     net.run(5000);
-    const all = watched(net);
+    const all = trackPeakWork(net);
     const texts = (begins: string): number => net.hosts[2]!.engrams().filter(({ text }) => text.startsWith(begins)).length;
     for (const pair of ['0-1', '0-2']) net.cut.add(pair);
     net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { revoke: 'agent:test/bob' } });

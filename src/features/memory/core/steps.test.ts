@@ -3,8 +3,8 @@ import { filled, shown } from '../../../../test/fixtures/filled-memory-net.ts';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
 import { memory } from '../../../core/contracts/index.ts';
 
-describe('what came from elsewhere', () => {
-  it('is shown in portions, and what is said here at once', () => {
+describe('replicated writes', () => {
+  it('become visible in batches, while local writes are visible at once', () => {
     const net = filled(2, 600);
     const [, b] = net.hosts;
     while (b!.engrams().length === 0) net.run(1);
@@ -15,7 +15,7 @@ describe('what came from elsewhere', () => {
     expect(shown(net, 1)).toBe(shown(net, 0));
   });
 
-  it('is shown although somebody here speaks without a pause', () => {
+  it('are not starved by continuous local writes', () => {
     const net = filled(2, 300);
     const [, b] = net.hosts;
     const known = (): number => b!.engrams().filter(({ text }) => text.startsWith('fact')).length;
@@ -26,7 +26,7 @@ describe('what came from elsewhere', () => {
     expect(known()).toBe(300);
   });
 
-  it('has no more authority than what it follows from by now, however far back, also after a restart', () => {
+  it('have no more authority than their transitive sources now have, also after a restart', () => {
     const net = new MemoryNet(2, { ceilings: { 'agent:test/rumour': 200 } });
     const [a] = net.hosts;
     const replicas = [0, 1].map((n) => net.replica(n));
@@ -47,7 +47,7 @@ describe('what came from elsewhere', () => {
     expect(shown(net, 1)).toBe(shown(net, 0));
   });
 
-  it('is shown whole after a host died between any two portions, again and again', () => {
+  it('all become visible despite repeated crashes between batches', () => {
     const net = filled(2, 300);
     const [, b] = net.hosts;
     let deaths = 0;
@@ -65,7 +65,7 @@ describe('what came from elsewhere', () => {
     expect([...b!.records.keys()].filter((key) => key.startsWith('unshown'))).toEqual([]);
   });
 
-  it('ends a conflict also where the host died between hearing of its end and saying so', () => {
+  it('resolve a conflict even if the host crashes between receiving and reporting the resolution', () => {
     const net = filled(2, 1);
     net.run(1000);
     const port = (n: number) => ({ text: 'seen', subject: 'port', relation: 'is', object: `${n}` });
@@ -87,7 +87,7 @@ describe('what came from elsewhere', () => {
     expect([b!.conflicts(), b!.engrams().length]).toEqual([[], a!.engrams().length]);
   });
 
-  it('from a clock that is ahead is shown when its time comes, also to a host that was down then', () => {
+  it('with a future timestamp become visible at that time, also on a host that was down', () => {
     for (const dies of [false, true]) {
       const net = filled(2, 1);
       net.run(1000);

@@ -21,8 +21,8 @@ function hosts(count: number, operations: number) {
   return { net, troubles, learn };
 }
 
-describe('who cannot be trusted with a scope', () => {
-  it('fills nobody else, and is named to who answers for the host; others write on', () => {
+describe('a misbehaving replica', () => {
+  it('cannot flood its peers, which report it as over quota and keep writing', () => {
     const { net, troubles, learn } = hosts(3, 40);
     for (let i = 0; i < 200; i++) {
       learn(2, `flood ${i}`);
@@ -39,7 +39,7 @@ describe('who cannot be trusted with a scope', () => {
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).toContain('still here');
   });
 
-  it('is told before others stop listening, and can still erase what he wrote', () => {
+  it('gets a local quota error before peers reject its writes, and can still erase', () => {
     const { net, learn, troubles } = hosts(2, 40);
     const first = learn(0, 'the first') as { id: string };
     let last: memory.MemoryAnswer = { ok: true };
@@ -51,7 +51,7 @@ describe('who cannot be trusted with a scope', () => {
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).not.toContain('the first');
   });
 
-  it('has room again for what was erased or cut', () => {
+  it('regains quota after erasure or compaction', () => {
     const crypto = cheapCrypto();
     const kept = emptyScope(crypto, TERMS, { quota: { operations: 1000, bytes: 20_000 } });
     const writer = writerOf(kept, keysOf(crypto, 1), 0);
@@ -70,7 +70,7 @@ describe('who cannot be trusted with a scope', () => {
     expect(log!.usage).toEqual(exact());
   });
 
-  it('says that he holds more than he gives, and is named for it; what came meanwhile is no withholding', () => {
+  it('is reported for advertising operations that it does not send', () => {
     const { net, learn, troubles } = hosts(2, 1000);
     learn(1, 'one');
     net.run(3000);

@@ -4,7 +4,7 @@ import { Topology } from './topology.ts';
 
 const SECOND = 1_000;
 
-test('a cluster opens with its sixth failure of thirty, and tries again after 30 s, then after 60', () => {
+test("a cluster's breaker opens at 6 failures of 30, and retries after 30 s, then 60 s", () => {
   const breakers = new Breakers(new Topology());
   expect(breakers.record(4, 25, 5, 0)).toEqual([]);
   expect(breakers.record(4, 0, 1, SECOND)).toEqual([]); // 6 of 31 are less than a fifth
@@ -22,7 +22,7 @@ test('failures of more than a minute ago are forgotten', () => {
   for (let minute = 0; minute < 20; minute++) expect(breakers.record(4, 25, 5, minute * 65 * SECOND)).toEqual([]);
 });
 
-test('a sector opens with 51 failures of 300, whatever its clusters do, and nobody in it gets new work', () => {
+test("a sector's breaker opens at 51 failures of 300 and blocks new work for all its clusters", () => {
   const topology = new Topology();
   const breakers = new Breakers(topology);
   const clusters = topology.clustersOf(7);
@@ -33,7 +33,7 @@ test('a sector opens with 51 failures of 300, whatever its clusters do, and nobo
   expect(isRoutable(topology.members(topology.clustersOf(8)[0]!)[0]!)).toBe(true);
 });
 
-test('the mesh opens with more than a tenth of its sectors, and never by one alone', () => {
+test("the mesh's breaker opens when over a tenth of its sectors are open, but never for just one", () => {
   expect([isMeshOpen(10, 100), isMeshOpen(11, 100)]).toEqual([false, true]);
   expect([isMeshOpen(1, 3), isMeshOpen(2, 3)]).toEqual([false, true]);
 });

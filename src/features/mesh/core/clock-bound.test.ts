@@ -9,7 +9,7 @@ const exchange = (at: number, forward: number, reverse: number, offset: number, 
   returned: at + forward + held + reverse,
 });
 
-test('the true offset of a steady clock is always within the stated bound, however uneven the way', () => {
+test("a steady clock's true offset is within the bound, however asymmetric the network delay", () => {
   fc.assert(
     fc.property(
       fc.array(
@@ -34,7 +34,7 @@ test('the true offset of a steady clock is always within the stated bound, howev
   );
 });
 
-test('the shortest round trip bounds best, and its bound grows with age', () => {
+test('the shortest round trip gives the tightest bound, which widens with age', () => {
   const clock = new ClockBound();
   clock.addExchange(exchange(0, 50, 50, 3));
   clock.addExchange(exchange(1_000, 2, 2, 3));
@@ -44,7 +44,7 @@ test('the shortest round trip bounds best, and its bound grows with age', () => 
   expect(clock.at(1_000_000)!.boundMs).toBeGreaterThan(40);
 });
 
-test('a clock that jumps is noticed, and what was known of it is dropped', () => {
+test('detects a clock jump and discards earlier samples', () => {
   const clock = new ClockBound();
   clock.addExchange(exchange(0, 5, 5, 0));
   expect(clock.addExchange(exchange(5_000, 5, 5, 3_600_000))).toBe('jumped');
@@ -53,7 +53,7 @@ test('a clock that jumps is noticed, and what was known of it is dropped', () =>
   expect(clock.addExchange({ sent: 10, received: Number.NaN, answered: 30, returned: 20 })).toBe('impossible');
 });
 
-test('who claims a bound of zero gets the least one that a clock can have, or the measured one when measurement speaks against it', () => {
+test('raises a claimed bound of zero to the minimum, or to the measured bound if measurements contradict it', () => {
   const good = new ClockBound();
   good.addExchange(exchange(0, 10, 10, 0.2));
   expect(good.withClaim(0, 21)).toEqual({ offsetMs: 0, boundMs: BOUND_MIN_MS });
@@ -64,7 +64,7 @@ test('who claims a bound of zero gets the least one that a clock can have, or th
   expect(new ClockBound().withClaim(0, 21)).toBeNull();
 });
 
-test('half a round trip is not the way there: 90 ms of 100 are told apart from 10 when the clocks are known', () => {
+test('measures one-way delay from known clock offsets instead of halving the round trip', () => {
   const clock = { offsetMs: 40, boundMs: 1 };
   expect(oneWayMs(1_000, 1_000 + 90 + 40, clock)).toBeCloseTo(90);
   // The difference of two clocks is no delay: negative, or within the bound, and then it is dropped.

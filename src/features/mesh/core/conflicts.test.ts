@@ -4,7 +4,7 @@ import { ConflictLog, conflictPriority } from './conflicts.ts';
 const conflict = (agent: number, type: 'DATA_CONTRADICTION' | 'CAPABILITY_MISMATCH') =>
   ({ agent, type, extent: 1, expected: 'a', received: 'b', context: 0 }) as const;
 
-it('what is deep, concerns many, turns time around or breaks a hash is urgent; what cannot be done is not', () => {
+it('prioritises a conflict by its type and size', () => {
   expect(conflictPriority('CONTEXT_DIVERGENCE', 10)).toBe(2);
   expect(conflictPriority('CONTEXT_DIVERGENCE', 11)).toBe(3);
   expect(conflictPriority('DATA_CONTRADICTION', 101)).toBe(3);
@@ -13,7 +13,7 @@ it('what is deep, concerns many, turns time around or breaks a hash is urgent; w
   expect(conflictPriority('CAPABILITY_MISMATCH', 1_000)).toBe(1);
 });
 
-it('the log is asked by time, agent, type and whether it is open, page by page, and never changes an entry', () => {
+it('the append-only conflict log is paginated and filtered by time, agent, type and status', () => {
   const log = new ConflictLog();
   for (let i = 0; i < 300; i++)
     log.add(conflict(i % 3, i % 2 === 0 ? 'DATA_CONTRADICTION' : 'CAPABILITY_MISMATCH'), 'o', 1_000 + i, i);
@@ -32,7 +32,7 @@ it('the log is asked by time, agent, type and whether it is open, page by page, 
   expect(() => log.add(conflict(1, 'DATA_CONTRADICTION'), 'o', 500, 1)).toThrow('the log only grows');
 });
 
-it('what is critical or overdue is escalated until it is settled, the most urgent first', () => {
+it('escalates critical and overdue conflicts until they are resolved, most urgent first', () => {
   const log = new ConflictLog();
   const background = log.add({ ...conflict(1, 'CAPABILITY_MISMATCH'), extent: 1 }, 'o', 1_000, 1);
   const early = log.add(conflict(2, 'DATA_CONTRADICTION'), 'o', 1_000, 2);

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { CLASS_COUNTS } from './classes.ts';
 import { SHAPE, Topology } from './topology.ts';
 
-const everybody = (): boolean => true;
+const alwaysUp = (): boolean => true;
 
-test('the usual mesh has 100 sectors of 10 clusters of 30 agents with the counts of its classes', () => {
+test('the default mesh has 100 sectors of 10 clusters of 30 agents, with the expected class sizes', () => {
   const mesh = new Topology();
   expect([mesh.agents, mesh.clusters]).toEqual([30_000, 1_000]);
   const counts = [0, 0, 0, 0, 0, 0];
@@ -13,7 +13,7 @@ test('the usual mesh has 100 sectors of 10 clusters of 30 agents with the counts
   expect(mesh.members(0)).toHaveLength(SHAPE.agentsPerCluster);
 });
 
-test('the two parents of a cluster are of different sectors, and one lost sector loads many a little', () => {
+test("a cluster's two parents are in different sectors, so that a lost sector's load spreads widely", () => {
   const mesh = new Topology();
   const helpers = new Set<number>();
   for (let cluster = 0; cluster < mesh.clusters; cluster++) {
@@ -24,7 +24,7 @@ test('the two parents of a cluster are of different sectors, and one lost sector
   expect(new Topology({ sectors: 1, clustersPerSector: 2, agentsPerCluster: 3 }).secondSectorOf[0]).toBe(-1);
 });
 
-test('a thousand more agents take 34 new clusters in the sectors with the fewest agents, or the free places first', () => {
+test('adding 1,000 agents fills free slots or creates 34 clusters in the smallest sectors', () => {
   const mesh = new Topology();
   const grown = mesh.add(1_000, 1, 'new');
   expect(grown).toMatchObject({ firstAgent: 30_000, agents: 1_000 });
@@ -55,12 +55,12 @@ test('a backup takes over from a lead that is gone, and from a coordinator', () 
 
 test('in a cluster each member stands by for one other of its class', () => {
   const mesh = new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 5 }, [5, 0, 0, 0, 0, 0]);
-  expect(mesh.members(0).map((agent) => mesh.standbyOf(agent, everybody))).toEqual([1, 2, 3, 4, 0]);
+  expect(mesh.members(0).map((agent) => mesh.standbyOf(agent, alwaysUp))).toEqual([1, 2, 3, 4, 0]);
   expect(mesh.standbyOf(0, (agent) => agent !== 1)).toBe(2);
   expect(mesh.standbyOf(0, () => false)).toBe(-1);
 });
 
-test('a shape that cannot be is refused with what is wrong', () => {
+test('rejects an impossible topology with the reason', () => {
   expect(() => new Topology({ sectors: 0, clustersPerSector: 1, agentsPerCluster: 1 })).toThrow(
     'mesh sectors must be at least 1, got 0',
   );

@@ -4,7 +4,7 @@ import { hashPromptBlocks, Router, type RouterOptions } from './index.ts';
 
 const OPTIONS: RouterOptions = { servers: 3, atOnce: 4, cacheBlocks: 100, waitingMax: 10 };
 
-function routing(options: Partial<RouterOptions> = {}): Router<inference.InferenceRequest> {
+function createRouter(options: Partial<RouterOptions> = {}): Router<inference.InferenceRequest> {
   const router = new Router<inference.InferenceRequest>({ ...OPTIONS, ...options });
   for (let server = 0; server < (options.servers ?? 3); server++) router.recordHealthCheck(server, true, null, 0);
   return router;
@@ -15,7 +15,7 @@ const prompt = (shared: number, own: number): number[] => [
   ...Array.from({ length: shared }, (_, i) => i),
   ...Array.from({ length: own }, () => fresh++),
 ];
-const asking = (blocks: readonly number[], more: Partial<inference.InferenceRequest> = {}): inference.InferenceRequest => ({
+const requestFor = (blocks: readonly number[], more: Partial<inference.InferenceRequest> = {}): inference.InferenceRequest => ({
   caller: 'a',
   model: 'm',
   isStream: true,
@@ -31,31 +31,31 @@ function sent(router: Router<inference.InferenceRequest>, now: number): (number 
 }
 
 describe('a router', () => {
-  it('does not send everybody to one server because all prompts begin alike', () => {
-    const router = routing({ atOnce: 100, waitingMax: 100 });
+  it('does not send all requests to one server because of a common prompt prefix', () => {
+    const router = createRouter({ atOnce: 100, waitingMax: 100 });
     const count = [0, 0, 0];
     for (let i = 0; i < 60; i++) {
-      router.enqueue(asking(prompt(1, 10)));
+      router.enqueue(requestFor(prompt(1, 10)));
       for (const server of sent(router, i)) count[server as number]! += 1;
     }
     expect(Math.min(...count)).toBeGreaterThan(15);
   });
 
-  it('waits in the queue of the server that knows the prompt as long as that is shorter than reading it elsewhere', () => {
-    const router = routing();
-    const first = asking(prompt(50, 1));
+  it('queues at the server that has the prompt cached while that is faster than a prefill elsewhere', () => {
+    const router = createRouter();
+    const first = requestFor(prompt(50, 1));
     router.enqueue(first);
     const [home] = sent(router, 0);
-    for (let i = 0; i < 2; i++) router.enqueue(asking(prompt(50, 1)));
+    for (let i = 0; i < 2; i++) router.enqueue(requestFor(prompt(50, 1)));
     expect(sent(router, 20)).toEqual([home, home]);
-    router.enqueue(asking(prompt(0, 50)));
+    router.enqueue(requestFor(prompt(0, 50)));
     expect(sent(router, 20)).not.toEqual([home]);
   });
 
-  it('learns how fast each server reads', () => {
-    const router = routing({ servers: 2 });
+  it("learns each server's prefill speed", () => {
+    const router = createRouter({ servers: 2 });
     for (let i = 0; i < 40; i++) {
-      const ask = asking(prompt(0, 20));
+      const ask = requestFor(prompt(0, 20));
       router.enqueue(ask);
       const [server] = sent(router, i * 1000);
       const took = server === 0 ? 40 : 400;
@@ -65,15 +65,15 @@ describe('a router', () => {
     const [fast, slow] = router.snapshot(40_000);
     expect(fast!.blockMs).toBeCloseTo(40 / 21);
     expect(slow!.blockMs).toBeGreaterThan(5 * fast!.blockMs);
-    router.enqueue(asking(prompt(0, 20)));
+    router.enqueue(requestFor(prompt(0, 20)));
     expect(sent(router, 50_000)).toEqual([0]);
   });
 
-  it('floods no server, and lets callers take turns by the work they ask for', () => {
-    const router = routing({ servers: 1, atOnce: 1, waitingMax: 100 });
+  it('overloads no server, and schedules callers fairly by request size', () => {
+    const router = createRouter({ servers: 1, atOnce: 1, waitingMax: 100 });
     const asks = [
-      ...Array.from({ length: 6 }, () => asking(prompt(0, 9), { caller: 'flood' })),
-      ...Array.from({ length: 3 }, () => asking(prompt(0, 9), { caller: 'one' })),
+      ...Array.from({ length: 6 }, () => requestFor(prompt(0, 9), { caller: 'flood' })),
+      ...Array.from({ length: 3 }, () => requestFor(prompt(0, 9), { caller: 'one' })),
     ];
     for (const ask of asks) router.enqueue(ask);
     const order: string[] = [];
@@ -87,31 +87,31 @@ describe('a router', () => {
     expect(order.join(' ')).toBe('flood one flood one flood one flood flood flood');
   });
 
-  it('lets nobody wait behind somebody whose server is full', () => {
-    const router = routing({ servers: 2, atOnce: 1 });
+  it('does not block a request behind one whose server is full', () => {
+    const router = createRouter({ servers: 2, atOnce: 1 });
     router.recordHealthCheck(0, true, ['small'], 0);
     router.recordHealthCheck(1, true, ['large'], 0);
-    for (const model of ['small', 'small', 'large']) router.enqueue(asking([1], { model }));
+    for (const model of ['small', 'small', 'large']) router.enqueue(requestFor([1], { model }));
     expect(sent(router, 0)).toEqual([0, 1]);
     expect(router.waiting).toBe(1);
   });
 
-  it('refuses whoever has most in a full line, not who comes last', () => {
-    const router = routing({ servers: 1, atOnce: 1, waitingMax: 3 });
-    router.enqueue(asking([1]));
+  it('rejects the heaviest caller when the queue is full, not the latest', () => {
+    const router = createRouter({ servers: 1, atOnce: 1, waitingMax: 3 });
+    router.enqueue(requestFor([1]));
     sent(router, 0);
-    const flood = [1, 2, 3].map((block) => asking([block], { caller: 'flood' }));
+    const flood = [1, 2, 3].map((block) => requestFor([block], { caller: 'flood' }));
     for (const ask of flood) router.enqueue(ask);
-    router.enqueue(asking([4], { caller: 'late' }));
+    router.enqueue(requestFor([4], { caller: 'late' }));
     expect(router.next(0)).toEqual({ kind: 'refuse', ask: flood[2], why: 'full' });
     expect(router.waiting).toBe(3);
   });
 });
 
-describe('a server that fails', () => {
-  it('has its requests done by others, three in all: a request may be what brings them down', () => {
-    const router = routing({ servers: 5 });
-    const ask = asking([1]);
+describe('a failing server', () => {
+  it('has its requests retried elsewhere, on at most three servers in total', () => {
+    const router = createRouter({ servers: 5 });
+    const ask = requestFor([1]);
     router.enqueue(ask);
     const tried = [1, 2, 3].map((now) => {
       const [server] = sent(router, now);
@@ -122,19 +122,19 @@ describe('a server that fails', () => {
     expect(sent(router, 4)).toEqual([]);
   });
 
-  it('is not replaced once its answer began', () => {
-    const router = routing();
-    const ask = asking([1]);
+  it('is not failed over once its response has started', () => {
+    const router = createRouter();
+    const ask = requestFor([1]);
     router.enqueue(ask);
     sent(router, 0);
     router.begun(ask, 1);
     expect(router.ended(ask, 'failed', 2)).toBe(false);
   });
 
-  it('gets nothing while half of its answers are errors, though one caller alone cannot bring that about among many', () => {
-    const router = routing({ servers: 1 });
+  it('gets no requests at a 50 % error rate, unless one caller among many causes the errors', () => {
+    const router = createRouter({ servers: 1 });
     const end = (how: inference.End, now: number): void => {
-      const ask = asking([1]);
+      const ask = requestFor([1]);
       router.enqueue(ask);
       expect(sent(router, now)).toEqual([0]);
       router.ended(ask, how, now);
@@ -150,11 +150,11 @@ describe('a server that fails', () => {
     expect(router.snapshot(3000)[0]!.state).toBe('up');
   });
 
-  it('that is gone gets nothing at once, and has forgotten everything when it is back', () => {
-    const router = routing({ servers: 2 });
+  it('gets no requests once it is down, and is assumed to have an empty cache on return', () => {
+    const router = createRouter({ servers: 2 });
     const known = prompt(0, 30);
     const ask = (now: number): readonly [inference.InferenceRequest, inference.Step<inference.InferenceRequest> | null] => {
-      const one = asking(known);
+      const one = requestFor(known);
       router.enqueue(one);
       return [one, router.next(now)];
     };
@@ -170,13 +170,13 @@ describe('a server that fails', () => {
     expect(ask(5000)[1]).toMatchObject({ server: 1, held: 30 });
   });
 
-  it('does not look idle because it says nothing', () => {
-    const router = routing({ servers: 2 });
-    const hung = asking(prompt(0, 10));
+  it('is not considered idle because it is unresponsive', () => {
+    const router = createRouter({ servers: 2 });
+    const hung = requestFor(prompt(0, 10));
     router.enqueue(hung);
     expect(sent(router, 0)).toEqual([0]);
     for (let now = 1000; now < 9000; now += 1000) {
-      const ask = asking(prompt(0, 20));
+      const ask = requestFor(prompt(0, 20));
       router.enqueue(ask);
       expect(sent(router, now)).toEqual([1]);
       router.begun(ask, now + 300);
@@ -184,9 +184,9 @@ describe('a server that fails', () => {
     }
   });
 
-  it('loses what it did not begin when it is silent three times, and keeps what it is saying', () => {
-    const router = routing({ servers: 1 });
-    const [begun, waiting] = [asking([1]), asking([2])];
+  it('loses its unstarted requests after three missed health checks, but keeps streaming ones', () => {
+    const router = createRouter({ servers: 1 });
+    const [begun, waiting] = [requestFor([1]), requestFor([2])];
     for (const ask of [begun, waiting]) router.enqueue(ask);
     sent(router, 0);
     router.begun(begun, 1);
@@ -195,22 +195,22 @@ describe('a server that fails', () => {
     expect(router.next(10)).toBeNull();
   });
 
-  it('that is busy rests as long as it asked to, while the others work', () => {
-    const router = routing({ servers: 2 });
-    const ask = asking([1]);
+  it('is paused for as long as its busy response asks, while the others continue', () => {
+    const router = createRouter({ servers: 2 });
+    const ask = requestFor([1]);
     router.enqueue(ask);
     const [busy] = sent(router, 0);
     expect(router.ended(ask, 'busy', 0, 5000)).toBe(true);
     expect(sent(router, 0)).toEqual([1 - (busy as number)]);
     router.ended(ask, 'busy', 0, 2000);
-    router.enqueue(asking([2]));
+    router.enqueue(requestFor([2]));
     expect(sent(router, 1999)).toEqual([]);
     expect(sent(router, 2000)).toEqual([1 - (busy as number)]);
   });
 
-  it('leaves those who wait an answer when it was the last one', () => {
-    const router = routing({ servers: 1, atOnce: 1 });
-    for (const block of [1, 2]) router.enqueue(asking([block]));
+  it('causes queued requests to be refused if it was the last server', () => {
+    const router = createRouter({ servers: 1, atOnce: 1 });
+    for (const block of [1, 2]) router.enqueue(requestFor([block]));
     sent(router, 0);
     for (let i = 0; i < 3; i++) router.recordHealthCheck(0, false, null, 10);
     expect(sent(router, 10)).toEqual(['cut', 'refuse']);
@@ -218,7 +218,7 @@ describe('a server that fails', () => {
 });
 
 describe('the blocks of a prompt', () => {
-  it('are equal as far as the prompts are, whatever pieces they come in', () => {
+  it('match for a common prefix, however the prompts are chunked', () => {
     const text = Array.from({ length: 900 }, (_, i) => `line ${i}`).join('\n');
     const blocks = hashPromptBlocks([text]);
     expect(hashPromptBlocks([text.slice(0, 1500), text.slice(1500)])).toEqual(blocks);

@@ -256,7 +256,7 @@ describe('editing the tasks of a live run', () => {
     },
   );
 
-  it('composes the queue again without a cancelled change, and leaves one that is landing', () => {
+  it('rebuilds the landing queue without a cancelled change, unless it is already landing', () => {
     const run = new Run({ tasks: [task('a'), task('b')] });
     for (const id of ['a', 'b']) run.work(id);
     for (const id of ['a', 'b']) run.compose(id);
@@ -369,7 +369,7 @@ describe('a run that is resumed after a crash', () => {
     expect(run.cancelled).toEqual(['workspace/a']);
   });
 
-  it('measures the tip again when a landing finishes during the measurement', () => {
+  it('rechecks the branch tip when a landing finishes during the baseline checks', () => {
     const run = new Run({ tasks: [task('a'), task('b')] });
     run.work();
     run.compose();
@@ -392,7 +392,7 @@ describe('a run that is resumed after a crash', () => {
   });
 });
 
-describe('a check beside the check of an earlier change', () => {
+describe('a check concurrent with the check of an earlier change', () => {
   it('does not fetch the dependencies of that change with its own permission', () => {
     const run = new Run({ tasks: [task('a'), task('b', { allow: ['dependency'] })] });
     for (const id of ['a', 'b']) {
@@ -482,7 +482,7 @@ describe('the reviewer', () => {
     expect([run.flights.has('review/b'), run.run.reason]).toEqual([false, 'budget']);
   });
 
-  it('holds nothing when a limit of the whole run ends it', () => {
+  it('holds no change for review when a run-wide limit stops it', () => {
     const run = new Run({ reviewer: agent('critic') });
     run.work();
     const over = { scope: 'run', who: '1', what: 'tokens', used: 2, max: 1 };
@@ -496,7 +496,7 @@ describe('the record of a task', () => {
   const long = (n: number, kind: string, tag: string) =>
     Array.from({ length: n }, (_, i) => ({ kind, detail: `${tag} ${i}`.padEnd(500, '.') }));
 
-  it('fits after many approvals and rejections, each with many reasons', () => {
+  it('stays within its size limit after many approvals and rejections with many reasons', () => {
     const run = new Run();
     for (let n = 0; n < 10; n++) {
       run.work('a', { review: long(30, 'ci', 'diff') });
@@ -510,7 +510,7 @@ describe('the record of a task', () => {
     expect(run.begin().failures).toHaveLength(2);
   });
 
-  it('fits with the verdicts of two thousand checks of landed tasks', () => {
+  it('stays within its size limit with 2,000 verdicts from checks of landed tasks', () => {
     const run = new Run();
     run.work();
     run.compose();
@@ -747,7 +747,7 @@ describe('a usage limit', () => {
     expect(run.run.usageLimits).toEqual([]);
   });
 
-  it('is not what the run waits for until its probes have ended', () => {
+  it("is not reported as the reason for waiting while the run's probes are active", () => {
     const run = new Run({ probes: [{ name: 'lint', goal: 'lint', when: 'first', timeout: HOUR } as work.ProbeSpec] });
     run.work('a', {}, limited(HOUR));
     expect(run.wait).toBeNull();
@@ -835,6 +835,6 @@ it.each([
   ['by default', {}, true],
   ['not with `questions: false`', { questions: false }, false],
   ['not for a task that Skein found', { tasks: [task('a', { given: false })] }, false],
-] as const)('an agent may ask a question %s', (_name, spec, mayAsk) => {
+] as const)('whether an agent may ask a question: %s', (_name, spec, mayAsk) => {
   expect(new Run(spec).begin().mayAsk === true).toBe(mayAsk);
 });

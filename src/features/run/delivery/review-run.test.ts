@@ -13,7 +13,7 @@ const viewOf = (state: string, attempt: object) =>
 it.each([
   ['reject', viewOf('landed', { approval: { by: 'other', reasons: [] } })],
   ['approve', viewOf('ready', { violations: [{ rule: 'rejected-in-review', detail: 'no' }] })],
-] as const)('does not report a decision to %s that another one overtook', async (decision, after) => {
+] as const)('does not report a decision to %s if a concurrent decision came first', async (decision, after) => {
   const site = {
     repository: tmpdir(),
     places: repositoryPlaces(tmpdir()),

@@ -34,7 +34,7 @@ async function share(run: string, amount: number | null, max: number, runs: Awai
   return got.ok ? Math.min(amount ?? Infinity, got.value / USD) : got.problem;
 }
 
-it('leaves a run what others have neither used within 24 hours nor may still use', async () => {
+it('gives a run the budget that other runs have neither spent within 24 hours nor reserved', async () => {
   const runs = [
     { run: '1', view: view(9, { cost: 3, hours: 25 }, { cost: 2, hours: 1 }), isLive: false },
     { run: '2', view: view(5, { cost: 1, hours: 2 }), isLive: true },
@@ -56,7 +56,7 @@ it.each([
   ['a reviewer', { spent: 4 * USD }, { attempts: [] }],
   ['a change that is still queued', { spent: 4 * USD }, { attempts: [{ cost: 4 * USD, endedAt: null }] }],
   ['an agent whose run was killed', { endedAt: null }, { state: 'working', metered: { cost: 4 * USD }, attempts: [] }],
-])('counts for one day what was paid for %s', async (_what, run, task) => {
+])('counts the cost of %s for one day', async (_what, run, task) => {
   const after = (hours: number) => {
     const at = Date.now() - hours * HOUR;
     const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
@@ -65,12 +65,12 @@ it.each([
   expect([await share('2', null, 5, after(1)), await share('2', null, 5, after(25))]).toEqual([1, 5]);
 });
 
-it('gives no money twice to runs that start at the same instant', async () => {
+it('does not allocate the same budget to runs that start simultaneously', async () => {
   const got = await Promise.all(['1', '2', '3', '4'].map((run) => share(run, 4, 10)));
   expect(got.map((one) => (typeof one === 'number' ? one : 0)).toSorted((a, b) => a - b)).toEqual([0, 2, 4, 4]);
 });
 
-it('counts what a run used that was dropped since, and its own of before', async () => {
+it("counts the spending of a deleted run and the run's own earlier spending", async () => {
   const before = view(null, { cost: 6, hours: 1 });
   await rememberSpent(path, '1', before);
   expect(await share('2', null, 10)).toBe(4);
@@ -78,13 +78,13 @@ it('counts what a run used that was dropped since, and its own of before', async
   expect(await share('2', null, 10, again)).toBe(1);
 });
 
-it('keeps nobody waiting whose agents cost nothing', () => {
+it('never delays a run whose agents are free', () => {
   const agents = (...prices: (number | null)[]) =>
     prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
   expect([isFree(agents(0, 0)), isFree(agents(0, null)), isFree(agents(1))]).toEqual([true, false, false]);
 });
 
-it('counts a dropped run beside the one that gets its number', async () => {
+it('counts a deleted run separately from a new run that reuses its number', async () => {
   await rememberSpent(path, '1', view(null, { cost: 6, hours: 2 }));
   const next = view(null, { cost: 3, hours: 1 });
   expect(await share('2', null, 10, [{ run: '1', view: next, isLive: false }])).toBe(1);
@@ -92,14 +92,14 @@ it('counts a dropped run beside the one that gets its number', async () => {
   expect(await share('2', null, 10)).toBe(1);
 });
 
-it('frees nothing of a dropped run that it spent within 24 hours', async () => {
+it('deleting a run does not free what it spent within 24 hours', async () => {
   await rememberSpent(path, '1', view(null, { cost: 1, hours: 23 }, { cost: 6, hours: 1 }));
   vi.setSystemTime(Date.now() + 2 * HOUR);
   onTestFinished(() => void vi.useRealTimers());
   expect(await share('2', null, 10)).toBeLessThanOrEqual(4);
 });
 
-it('gives no money twice to runs that are resumed at the same instant, and frees it after their sitting', async () => {
+it('does not allocate the same budget to runs resumed simultaneously, and frees it after their sessions', async () => {
   const stopped = view(9, { cost: 1, hours: 1 });
   const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
   expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);

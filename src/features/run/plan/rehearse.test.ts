@@ -39,7 +39,7 @@ function prepared(needs: readonly (readonly string[])[], over: Partial<work.Limi
   return { spec, plan, commands: [], agentsFound: [], notes: [], unavailable: [] };
 }
 
-function played(from: Prepared, measured: Record<string, number> = {}, model: Partial<RehearsalModel> = {}): Rehearsal {
+function runRehearsal(from: Prepared, measured: Record<string, number> = {}, model: Partial<RehearsalModel> = {}): Rehearsal {
   const result = rehearse(from, measured, { ...REHEARSAL_MODEL, ...model }, 3); // three virtual runs tell what thirty do
   if (!result.ok) throw new Error(result.why);
   return result.rehearsal;
@@ -49,16 +49,20 @@ const FREE = Array.from({ length: 8 }, () => []);
 const CHAIN = Array.from({ length: 8 }, (_, i) => (i === 0 ? [] : [`t${i - 1}`]));
 const CERTAIN = { spread: 1, refusedShare: 0, failedShare: 0, attemptMs: 60_000 };
 
-describe('a rehearsal', () => {
-  it('gives the same answer for the same input, and another for another seed', () => {
-    const once = played(prepared(FREE));
-    expect(played(prepared(FREE))).toEqual(once);
+describe('a simulated run', () => {
+  it('is deterministic for an input and a seed', () => {
+    const once = runRehearsal(prepared(FREE));
+    expect(runRehearsal(prepared(FREE))).toEqual(once);
     expect(once).toMatchObject({ mode: 'rehearsal', tasks: 8, model: { seed: 'rehearsal' } });
-    expect(played(prepared(FREE), {}, { seed: 'other' }).makespanMs).not.toEqual(once.makespanMs);
+    expect(runRehearsal(prepared(FREE), {}, { seed: 'other' }).makespanMs).not.toEqual(once.makespanMs);
   });
 
-  it('is arithmetic where nothing is left to luck', () => {
-    const { makespanMs, attempts, wouldLand, wouldLandInTime, gate } = played(prepared(CHAIN), { 'npm test': 10_000 }, CERTAIN);
+  it('gives the exact result when nothing is random', () => {
+    const { makespanMs, attempts, wouldLand, wouldLandInTime, gate } = runRehearsal(
+      prepared(CHAIN),
+      { 'npm test': 10_000 },
+      CERTAIN,
+    );
     expect(gate).toEqual({ ms: 10_000, measured: 1, checks: 1 });
     expect(attempts).toEqual({ p50: 8, p90: 8 });
     expect(wouldLand).toEqual({ p50: 8, p10: 8 });
@@ -66,41 +70,41 @@ describe('a rehearsal', () => {
     expect(makespanMs.p50).toBeGreaterThan(8 * 69_000);
     expect(makespanMs.p90).toBeLessThan(8 * 72_000 + 25_000);
     expect(wouldLandInTime.p50).toBe(8);
-    expect(played(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN).wouldLandInTime.p50).toBe(3);
+    expect(runRehearsal(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN).wouldLandInTime.p50).toBe(3);
   });
 
-  it('says how many agents pay: one for a chain, more for tasks that wait for nobody, none beyond a slow gate', () => {
+  it('recommends a number of agents from the dependencies and the duration of the checks', () => {
     const quick = { 'npm test': 1000 };
-    expect(played(prepared(CHAIN), quick, CERTAIN).agentsThatPay).toBe(1);
-    expect(played(prepared(FREE), quick, CERTAIN).agentsThatPay).toBe(8);
-    expect(played(prepared(FREE), { 'npm test': 300_000 }, CERTAIN).agentsThatPay).toBe(1);
+    expect(runRehearsal(prepared(CHAIN), quick, CERTAIN).agentsThatPay).toBe(1);
+    expect(runRehearsal(prepared(FREE), quick, CERTAIN).agentsThatPay).toBe(8);
+    expect(runRehearsal(prepared(FREE), { 'npm test': 300_000 }, CERTAIN).agentsThatPay).toBe(1);
   });
 
-  it('lets refused attempts be made again, and leaves what fails too often to a person', () => {
-    const half = played(prepared(FREE), {}, { refusedShare: 0.5, failedShare: 0.1 });
+  it('retries rejected attempts, and leaves a task that fails too often to the user', () => {
+    const half = runRehearsal(prepared(FREE), {}, { refusedShare: 0.5, failedShare: 0.1 });
     expect(half.attempts.p50).toBeGreaterThan(10);
     expect(half.wouldLand.p10).toBeLessThan(8);
-    expect(played(prepared(FREE), {}, { refusedShare: 1, failedShare: 0 })).toMatchObject({
+    expect(runRehearsal(prepared(FREE), {}, { refusedShare: 1, failedShare: 0 })).toMatchObject({
       attempts: { p50: 24 },
       wouldLand: { p50: 0 },
     });
   });
 
-  it('knows a cost only where a price is declared', () => {
-    expect(played(prepared(FREE)).cost).toBeNull();
-    expect(played(prepared(FREE), {}, { ...CERTAIN, attemptPrice: { low: 100, high: 300 } }).cost).toEqual({
+  it('estimates a cost only if a price is declared', () => {
+    expect(runRehearsal(prepared(FREE)).cost).toBeNull();
+    expect(runRehearsal(prepared(FREE), {}, { ...CERTAIN, attemptPrice: { low: 100, high: 300 } }).cost).toEqual({
       low: 800,
       high: 2400,
     });
   });
 
-  it('rehearses a hundred tasks, and says no to more', () => {
+  it('accepts at most 100 tasks', () => {
     expect(rehearse(prepared(Array.from({ length: 100 }, () => [])), {})).toMatchObject({ ok: true });
     expect(rehearse(prepared(Array.from({ length: 101 }, () => [])), {})).toMatchObject({ ok: false });
   });
 });
 
-describe('a rehearsal with settings for evidence', () => {
+describe('a simulated run with evidence settings', () => {
   const reproduce = { agent: 'somebody', reserved: true };
   const withEvidence = (evidence: work.EvidenceSettings, attemptsMax = 3): Prepared => {
     const plain = prepared([[], []], { attemptsMax });
@@ -115,14 +119,14 @@ describe('a rehearsal with settings for evidence', () => {
 
   it.each(SETTINGS)('takes the fewest attempts that the plan counts if none fails: %j', (evidence) => {
     const from = withEvidence(evidence);
-    const { attempts, wouldLand } = played(from, {}, CERTAIN);
+    const { attempts, wouldLand } = runRehearsal(from, {}, CERTAIN);
     expect([attempts.p90, wouldLand.p10]).toEqual([2 * attemptCounts(from.spec, from.spec.tasks[0]!).least, 2]);
   });
 
   it.each(SETTINGS)('takes the most attempts that the plan counts if all are rejected: %j', (evidence) => {
     for (const attemptsMax of [1, 3]) {
       const from = withEvidence(evidence, attemptsMax);
-      const { attempts, wouldLand } = played(from, {}, { ...CERTAIN, refusedShare: 1 });
+      const { attempts, wouldLand } = runRehearsal(from, {}, { ...CERTAIN, refusedShare: 1 });
       expect([attempts.p90, wouldLand.p50]).toEqual([2 * attemptCounts(from.spec, from.spec.tasks[0]!).most, 0]);
     }
   });

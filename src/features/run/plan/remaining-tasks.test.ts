@@ -54,7 +54,7 @@ const MERGES = {
   'a merge of a squash': `git checkout -qb side; ${SQUASH} -m "2 tasks"; git checkout -q main; git merge -q --no-ff side`,
 };
 
-describe('a task on the branch', () => {
+describe('a task that has already landed', () => {
   it.each(Object.entries(MERGES))('is skipped after %s, also when its files have changed since', async (_, merge) => {
     await runOnBranch();
     sh(`${merge}; echo later > log; echo later > csv.txt; git commit -qam Later`);
@@ -94,7 +94,7 @@ describe('a task on the branch', () => {
     ['id', LIST.replace('id: csv', 'id: tsv'), {}, 'another section or list has landed: tsv'],
     ['section', LIST.replace('Importer', 'Reports'), {}, 'another section or list has landed: write-tests'],
     ['file', LIST, { tasksFile: 'other.md' }, 'another section or list has landed: write-tests'],
-  ])('runs with another %s, and a note', async (what, list, request, note) => {
+  ])('runs again with a note if its %s differs', async (what, list, request, note) => {
     await runOnBranch();
     sh('git merge -q skein/1');
     const found = await read(list, request);
@@ -102,7 +102,7 @@ describe('a task on the branch', () => {
     expect(found.said).toContain(note);
   });
 
-  it('is remembered as an object with an id, but not without one or as a message', async () => {
+  it('is recognised if given as an object with an id, but not without one or as a message', async () => {
     const request = {
       tasksFile: null,
       messages: ['Fix lint (id: lint)'],
@@ -113,7 +113,7 @@ describe('a task on the branch', () => {
     expect((await read('', request)).ids).toEqual(['kept']);
   });
 
-  it('does not stand for another task that made the same change', async () => {
+  it('is not confused with another task that made the same change', async () => {
     const { list } = await read();
     const messages = list.map((task) => commitMessage({ run: { run: '1' }, task, attempt: { fence: 1, agent: 'a' } }));
     sh('git checkout -qb skein/1');
@@ -152,7 +152,7 @@ describe('a reverted task', () => {
     expect((await read()).ids).toEqual(BOTH);
   });
 
-  it('is not assumed when its file is renamed', async () => {
+  it('is not inferred from a renamed file', async () => {
     const [task] = (await read()).list;
     sh(
       'echo one > new; git add .; git commit -qF -',
@@ -163,7 +163,7 @@ describe('a reverted task', () => {
   });
 });
 
-describe('a commit without an identity', () => {
+describe('a commit without a task identity', () => {
   const withoutIdentity = (task) => ({ ...task, identity: undefined });
 
   it.each(['a merge', "git's squash", 'a squash that lists the messages', 'a squash with only a title'])(

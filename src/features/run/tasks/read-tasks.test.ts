@@ -14,9 +14,9 @@ async function read(content: unknown, name: string) {
 describe('encodings', () => {
   const text = '- [ ] Prüfe es (claims: src/**)\r\n- [ ] b\r\n';
   it.each([
-    ['UTF-8 with a mark', Buffer.from(`\uFEFF${text}`)],
+    ['UTF-8 with a BOM', Buffer.from(`\uFEFF${text}`)],
     ['UTF-16 LE', Buffer.from(`\uFEFF${text}`, 'utf16le')],
-    ['UTF-16 LE without a mark', Buffer.from(text, 'utf16le')],
+    ['UTF-16 LE without a BOM', Buffer.from(text, 'utf16le')],
     ['UTF-16 BE', Buffer.from(`\uFEFF${text}`, 'utf16le').swap16()],
     ['Windows-1252', Buffer.from(text, 'latin1')],
   ])('%s is read', async (_name, bytes) => {
@@ -108,7 +108,7 @@ Last,K-5,105,To Do,To Do,,,,,`;
     expect(notes).toContain('line 5: has sub-tasks, which run in its place');
   });
 
-  it('from Linear takes no story points for a time, also when piped', async () => {
+  it('from Linear does not have its story points read as durations, also when piped', async () => {
     const csv = 'ID,Title,Status,Estimate,Blocked by,Roadmaps\nE-1,a,Todo,3,\nE-2,b,Backlog,,"E-1, E-9"\nE-3,c,Canceled,,';
     const { tasks, needs, notes } = await read(csv, 'what was piped in');
     expect([needs, tasks[0]!.estimate]).toEqual([{ 'E-1': [], 'E-2': ['E-1'] }, 0]);
@@ -211,7 +211,7 @@ describe('a folder', () => {
     });
   });
 
-  it('names what is beside `tasks`', async () => {
+  it('reports the unread entries next to its `tasks` subfolder', async () => {
     expect(await folder({ 'tasks/a.md': task('1'), 'docs/b.md': task('2'), 'c.md': task('3') })).toMatchObject({
       value: { list: [{ id: 'SHOP-1' }], notes: ['c.md, docs: not read; only tasks/ and completed/ are'] },
     });

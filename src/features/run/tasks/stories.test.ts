@@ -30,7 +30,7 @@ describe('the status of a story', () => {
     '## Status\n- [x] Draft\n- [x] Done\n- [ ] Blocked',
     '## Status\n~~In progress~~ Done',
     'Status: ✔️',
-  ])('leaves it out as %j', (status) => {
+  ])('excludes the story if it is %j', (status) => {
     for (const title of ['# Story 2.1: Export', '# Export', '---\ntitle: Export\n---'])
       for (const steps of [undefined, '- Route\n- Try it']) expect(read(story(status, title, steps)).titles).toEqual([]);
   });
@@ -40,7 +40,7 @@ describe('the status of a story', () => {
   });
 
   it.each(['## Status\nApproved', 'Status: ready-for-dev', '## Status\n\n## Notes\nDone', '```\nStatus: Done\n```'])(
-    'lets it run as %j',
+    'lets the story run if it is %j',
     (status) => {
       expect(read(story(status))).toMatchObject({ titles: ['Story 2.1: Export'], notes: expect.not.stringContaining('status') });
     },
@@ -59,7 +59,7 @@ describe('the status of a story', () => {
     expect(read('## Task 1: A\nStatus: In review\n- [x] a\n## Task 2: B (needs: 1)\n- [ ] b').titles).toEqual([]);
   });
 
-  it('only gets a note in a plan, whose planning may be what is complete', () => {
+  it('only causes a note in a plan, where "complete" may refer to the planning', () => {
     expect(read('# Plan\n**Status:** Complete\n\n- [ ] a\n- [ ] b')).toMatchObject({
       titles: ['a', 'b'],
       notes: expect.stringContaining('status `Complete`'),

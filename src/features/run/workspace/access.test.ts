@@ -58,7 +58,7 @@ it('notes cloud credentials that the sandbox hides, until they are granted or no
   expect(notes({}, { AWS_ACCESS_KEY_ID: 'dummy' })).toEqual([]);
 });
 
-it('accepts grants that name something', async () => {
+it('accepts grants whose targets exist', async () => {
   const given = access({ read: ['.env'], files: ['./.env', 'config/local/', 'config/local/a.json'], services: ['5432'] });
   expect(await checkedAccess(given, repository)).toEqual({ ok: true, value: given });
 });
@@ -78,7 +78,7 @@ it('copies granted files, but never over a file or through a link', async () => 
   expect(readdirSync(outside)).toEqual([]);
 });
 
-it('stamps the content of granted files', async () => {
+it('fingerprints the content of granted files', async () => {
   const given = access({ files: ['.env'] });
   const before = await grantedFilesStamp(repository, given);
   expect(await grantedFilesStamp(repository, given)).toBe(before);

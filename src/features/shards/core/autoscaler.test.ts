@@ -6,7 +6,7 @@ import type { Turn } from './turn.ts';
 
 const APP = 'host:r/app';
 
-it('sends for a SWAT shard as soon as it may, when something turns critical right after other help was sent for', () => {
+it('requests an emergency (SWAT) shard as soon as allowed when a need turns critical just after scaling up', () => {
   const roster = new Roster(APP, 60_000);
   const loop = new Autoscaler(APP, roster, GROWTH);
   const started: string[] = [];

@@ -32,11 +32,11 @@ class Shard {
   }
 }
 
-const three = (): [Shard, Shard, Shard] => [new Shard('a'), new Shard('b'), new Shard('c')];
+const threeShards = (): [Shard, Shard, Shard] => [new Shard('a'), new Shard('b'), new Shard('c')];
 
-describe('what shards say of a thing', () => {
-  it('replaces what its author had heard, and stands beside what he had not', () => {
-    const [a, b, c] = three();
+describe('an update to a shared entity', () => {
+  it('replaces the values that its author had seen, and coexists with concurrent ones', () => {
+    const [a, b, c] = threeShards();
     const [degraded] = a.say({ status: 'degraded', p95: 850 });
     const [normal] = b.say({ status: 'normal' });
     for (const said of [normal!, degraded!]) c.hear(said);
@@ -46,10 +46,10 @@ describe('what shards say of a thing', () => {
     for (const each of [a, b, c]) expect([each.values('status'), each.values('p95')]).toEqual([['degraded'], [850]]);
   });
 
-  it('is the same for all who heard it all, whatever they heard first, twice or late', () => {
+  it('converges on all shards despite reordered, duplicate or late delivery', () => {
     for (let seed = 0; seed < 100; seed++) {
       const random: Random = seededRandom(`words ${seed}`);
-      const shards = three();
+      const shards = threeShards();
       const all: fleet.Delta[] = [];
       for (let step = 0; step < 30; step++) {
         const shard = shards[random.below(3)]!;

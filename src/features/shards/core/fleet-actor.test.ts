@@ -31,14 +31,14 @@ it.each([
   [{ kind: 'replica' }, false],
   [{ kind: 'swat' }, false],
   [{ kind: 'replica', origin: OTHER }, true],
-] as const)('of shards that idle the fleet ends only those that it started: %j', (options, ends) => {
+] as const)('the fleet stops only the idle shards that it started: %j', (options, ends) => {
   const { sent, beat, hear } = shard(options);
   hear(fleet.LeadIntent, { token: 1, leads: true }, ME);
   for (const now of [0, 500, 20_000]) beat(now);
   expect(sent.includes(fleet.SteerIntent.type)).toBe(ends);
 });
 
-it('what a shard handed over when it ended is its own again when the heir ends in turn', () => {
+it('a shard takes back a request that it handed off when its successor retires too', () => {
   const asked = { need_type: 'planner', input: '7', urgency: 'low', within_ms: 60_000 };
   const end = { status: 'failed', detail: 'this shard retired: b took over the request' };
   const value = { asked, at: 0, until: 60_000, rounds: 0, fence: 1, holder: null, tried: [], end };

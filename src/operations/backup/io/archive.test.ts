@@ -50,7 +50,7 @@ async function unpacked(path: string, into: string): Promise<string> {
 }
 
 describe('an archive', () => {
-  it('gives back what went in, is the same file each time, for its owner alone, and tar unpacks it', async () => {
+  it('is a reproducible, owner-only tar file that round-trips its contents', async () => {
     const parts = { 'a/one': 'first', b: '', [LONG]: 'x'.repeat(2000) };
     const [path, again] = [await written('whole', parts), await written('again', parts)];
     expect([readFileSync(path).equals(readFileSync(again)), statSync(path).mode & 0o777]).toEqual([true, 0o600]);
@@ -62,7 +62,7 @@ describe('an archive', () => {
       expect([readFileSync(join(home, 'out', part), 'utf8'), readFileSync(join(byTar, part), 'utf8')]).toEqual([text, text]);
   });
 
-  it('replaces no file, and leaves nothing when it is given up', async () => {
+  it('overwrites no file, and leaves nothing behind when aborted', async () => {
     const path = await written('taken', { a: '1' });
     const before = readFileSync(path);
     await expect(written('taken', { a: '2' })).rejects.toThrow('EEXIST');
@@ -73,7 +73,7 @@ describe('an archive', () => {
     expect(readdirSync(home).filter((name) => name.startsWith('given-up'))).toEqual([]);
   });
 
-  it('is refused when any byte is another, or its end is cut or grows', async () => {
+  it('is rejected if it is corrupted, truncated or extended', async () => {
     const whole = readFileSync(await written('bent', { a: 'some text', 'b/c': 'more' }));
     const path = join(home, 'mutant');
     const passed: string[] = [];
@@ -93,7 +93,7 @@ describe('an archive', () => {
     expect(passed).toEqual([]);
   });
 
-  it('of tar with a link, a directory or a size beyond its end is refused before anything is unpacked', async () => {
+  it('is rejected before extraction if it has a link, a directory or an oversized entry', async () => {
     const from = join(home, 'hostile');
     mkdirSync(from);
     symlinkSync('/etc/passwd', join(from, 'link'));
@@ -110,8 +110,8 @@ describe('an archive', () => {
   });
 });
 
-describe('a place in a home', () => {
-  it('has only what Skein keeps there', () => {
+describe('a path in a backup', () => {
+  it('is accepted only if it is a known file of the state directory', () => {
     expect(partKind('runs/12/store.db')).toBe('store');
     expect(partKind(`runs/12/blobs/ab/${'c'.repeat(62)}`)).toBe('blob');
     expect(partKind('policy/sets/x.json')).toBe('file');

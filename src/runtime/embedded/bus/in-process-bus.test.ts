@@ -25,7 +25,7 @@ it('refuses a second receiver for an address', () => {
   expect(() => bus.attach('a', () => true)).toThrow(/already has a receiver/);
 });
 
-it('takes at most 256 messages to one audience in a turn, so that timers and I/O get theirs', async () => {
+it('delivers at most 256 messages per recipient in a turn, so that timers and I/O are not starved', async () => {
   const bus = inProcessBus({ now: () => 0, onUndelivered: () => expect.unreachable() });
   let got = 0;
   bus.attach('a', () => (got += 1) > 0);
@@ -36,7 +36,7 @@ it('takes at most 256 messages to one audience in a turn, so that timers and I/O
   expect(got).toBe(1000);
 });
 
-it('tells of an expiry within a second, also beside a message that may wait long, and of what was sent in its place', () => {
+it('reports each expiry within a second, also behind a long-lived message and for a resend', () => {
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => void vi.useRealTimers());
   const told: number[] = [];

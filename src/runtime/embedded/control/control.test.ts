@@ -31,7 +31,7 @@ describe('a control socket', () => {
     const server = await served(serveControl(join(sockets(), 'a'), ({ verb, n }) => ({ ok: true, verb, n })));
     const calls = Array.from({ length: 40 }, (_, n) => callControl(server.path, { verb: 'ping', n }, 5000));
     expect(await Promise.all(calls)).toEqual(Array.from({ length: 40 }, (_, n) => ({ ok: true, verb: 'ping', n })));
-    const lines = await talk(server.path, '{"verb":"a"}\n{"verb":"b"}\n{"ver', 'b":"c"}\n');
+    const lines = await sendRaw(server.path, '{"verb":"a"}\n{"verb":"b"}\n{"ver', 'b":"c"}\n');
     expect(lines).toEqual(['{"ok":true,"verb":"a"}', '{"ok":true,"verb":"b"}', '{"ok":true,"verb":"c"}']);
   });
 
@@ -41,20 +41,20 @@ describe('a control socket', () => {
     expect(statSync(server.path).mode & 0o777).toBe(0o600);
   });
 
-  it('answers what is no request, and a handler that throws, in words', async () => {
+  it('returns an error message for a malformed request or a handler that throws', async () => {
     const server = await served(
       serveControl(join(sockets(), 'a'), () => {
         throw new Error('no such run');
       }),
     );
-    const lines = await talk(server.path, 'hello\n{"a":1}\nnull\n{"verb":"drain"}\n');
+    const lines = await sendRaw(server.path, 'hello\n{"a":1}\nnull\n{"verb":"drain"}\n');
     expect(lines.map((line) => (JSON.parse(line) as { ok: boolean }).ok)).toEqual([false, false, false, false]);
     expect(lines[3]).toContain('no such run');
   });
 
-  it('ends a client whose request is over 64 KiB, after telling it', async () => {
+  it('disconnects a client with an error if its request exceeds 64 KiB', async () => {
     const server = await served(serveControl(join(sockets(), 'a'), () => ({ ok: true })));
-    const lines = await talk(server.path, 'x'.repeat(200 * 1024));
+    const lines = await sendRaw(server.path, 'x'.repeat(200 * 1024));
     expect(lines).toEqual(['{"ok":false,"detail":"a request must be at most 65536 bytes"}']);
     expect(await callControl(server.path, { verb: 'ping' }, 5000)).toEqual({ ok: true });
   });
@@ -79,7 +79,7 @@ describe('a control socket', () => {
     await expect(serveControl(join(directory, 'file'), () => ({ ok: true }))).rejects.toThrow(/in the way/);
   });
 
-  it('ends a client that is silent, never one that waits for its answer', async () => {
+  it('disconnects an idle client, but never one that awaits a reply', async () => {
     const silent = Promise.withResolvers<void>();
     const asked = Promise.withResolvers<boolean>();
     const answer = async (): Promise<{ ok: true }> => {
@@ -109,7 +109,7 @@ describe('a control socket', () => {
 });
 
 describe('calling a host', () => {
-  it('reaches the live one through its file, and leaves nothing behind when it closes', async () => {
+  it('reaches a live host through its host file, which is removed on close', async () => {
     const server = await serveHost(hostFile(), ({ verb }) => ({ ok: true, verb }), sockets());
     expect(readHostFile(hostFile())).toEqual({ socket: server.path, process: ownIdentity() });
     expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toEqual({
@@ -122,7 +122,7 @@ describe('calling a host', () => {
     expect(existsSync(server.path)).toBe(false);
   });
 
-  it('is one of those that started at once, and comes after a killed one', async () => {
+  it('exactly one of several hosts that start at once replaces a killed one', async () => {
     mkdirSync(join(directory, 'run'));
     writeFileSync(hostFile(), JSON.stringify({ socket: join(sockets(), 'gone'), process: { pid: 2 ** 30, started: '1' } }));
     const all = await Promise.allSettled([1, 2, 3, 4].map(() => serveHost(hostFile(), () => ({ ok: true }), sockets())));
@@ -133,14 +133,14 @@ describe('calling a host', () => {
     expect([readdirSync(join(directory, 'run')), readdirSync(sockets())]).toEqual([[], []]);
   });
 
-  it('says that there is none, or that its file is not one', async () => {
+  it('reports a missing host or an invalid host file', async () => {
     expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toMatchObject({ kind: 'no-host', pid: null });
     mkdirSync(join(directory, 'run'));
     writeFileSync(hostFile(), '{"socket":');
     expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toMatchObject({ kind: 'no-host' });
   });
 
-  it('says that it was killed, and clears what it left', async () => {
+  it('reports a killed host and removes its files', async () => {
     const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] });
     await once(child, 'spawn');
     const identity = readProcessIdentity(child.pid!)!;
@@ -157,13 +157,13 @@ describe('calling a host', () => {
     expect(existsSync(hostFile())).toBe(false);
   });
 
-  it('says that it hangs when it does not answer in time', async () => {
+  it('reports a host that does not answer in time as hung', async () => {
     await served(serveHost(hostFile(), () => new Promise(() => {}), sockets()));
     const reply = await callHost(hostFile(), { verb: 'status' }, 30);
     expect(reply).toMatchObject({ kind: 'no-answer', detail: expect.stringContaining('did not answer within 30 ms') as unknown });
   });
 
-  it('says that it ended while it was asked', async () => {
+  it('reports a host that exits during the request', async () => {
     const server = await serveHost(hostFile(), () => new Promise(() => {}), sockets());
     const reply = callHost(hostFile(), { verb: 'status' }, 5000);
     await new Promise((resolve) => setImmediate(resolve));
@@ -173,7 +173,7 @@ describe('calling a host', () => {
 });
 
 /** Sends the parts one after the other and ends its side; answers the lines it got. */
-async function talk(path: string, ...parts: readonly string[]): Promise<string[]> {
+async function sendRaw(path: string, ...parts: readonly string[]): Promise<string[]> {
   const socket: Socket = connect(path);
   let got = '';
   socket.on('data', (chunk: Buffer) => (got += chunk.toString()));

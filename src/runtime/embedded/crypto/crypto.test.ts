@@ -17,13 +17,13 @@ const BOTH: readonly (readonly [string, Crypto])[] = [
 const bytes = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
 const text = fc.uint8Array({ maxLength: 3000 });
 
-describe('the two implementations', () => {
-  it('are the ones that were asked for', () => {
+describe('the two crypto implementations', () => {
+  it('can each be selected explicitly', () => {
     expect([native.signatures, native.macs]).toEqual(['sodium-native', 'hash-wasm']);
     expect([node.signatures, node.macs]).toEqual(['node:crypto', '@noble/hashes']);
   });
 
-  it('give the same bytes for the same bytes, and accept what the other made', () => {
+  it("produce identical output and accept each other's", () => {
     fc.assert(
       fc.property(bytes(32), bytes(32), text, fc.integer({ min: 1, max: 200 }), (seed, other, message, length) => {
         const [a, b] = [native.crypto, node.crypto];
@@ -42,7 +42,7 @@ describe('the two implementations', () => {
     );
   });
 
-  it('verify what lies in a Buffer, as it comes from a socket, and leave it as it is', () => {
+  it('verify data in a Buffer without modifying it', () => {
     for (const [name, each] of BOTH) {
       for (let fill = 0; fill < 8; fill++) {
         const { publicKey, secretKey } = each.keyPair(new Uint8Array(32).fill(fill));
@@ -54,7 +54,7 @@ describe('the two implementations', () => {
     }
   });
 
-  it('make the same boxes, which are those of NaCl, and open none with one bit turned', () => {
+  it('produce the same NaCl boxes, and reject any with a flipped bit', () => {
     const sodium = createRequire(import.meta.url)('sodium-native') as Record<string, (...args: Uint8Array[]) => unknown>;
     fc.assert(
       fc.property(bytes(32), bytes(32), bytes(24), text, fc.nat(), (seed, other, nonce, plain, at) => {
@@ -68,7 +68,7 @@ describe('the two implementations', () => {
         expect([hex(box), hex(b.seal(key, nonce, plain))]).toEqual([hex(reference), hex(reference)]);
         for (const [, each] of BOTH) {
           expect(each.unseal(key, nonce, box)).toEqual(plain);
-          expect(each.unseal(key, nonce, turned(box, at % (box.length * 8)))).toBe(null);
+          expect(each.unseal(key, nonce, flipBit(box, at % (box.length * 8)))).toBe(null);
           expect(each.unseal(key, nonce, box.subarray(0, 15))).toBe(null);
         }
       }),
@@ -76,21 +76,21 @@ describe('the two implementations', () => {
     );
   });
 
-  it('agree about every signature with one bit turned: no', () => {
+  it('both reject every signature with a flipped bit', () => {
     fc.assert(
       fc.property(bytes(32), text, fc.nat(64 * 8 - 1), fc.nat(32 * 8 - 1), (seed, message, inSignature, inKey) => {
         const { publicKey, secretKey } = native.crypto.keyPair(seed);
         const signature = native.crypto.sign(secretKey, message);
         for (const [, crypto] of BOTH) {
-          expect(crypto.verify(publicKey, message, turned(signature, inSignature))).toBe(false);
-          expect(crypto.verify(turned(publicKey, inKey), message, signature)).toBe(false);
+          expect(crypto.verify(publicKey, message, flipBit(signature, inSignature))).toBe(false);
+          expect(crypto.verify(flipBit(publicKey, inKey), message, signature)).toBe(false);
         }
       }),
       { numRuns: 60 },
     );
   });
 
-  it('give and refuse the same for keys, commitments and points that are not what they should be', () => {
+  it('agree on malformed keys, commitments and points', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...LOW_ORDER),
@@ -119,7 +119,7 @@ describe('the two implementations', () => {
 });
 
 describe.each(BOTH)('%s', (_name, crypto) => {
-  it('answers and never throws, whatever length a signature, key or point from outside has', () => {
+  it('never throws for an untrusted signature, key or point of any length', () => {
     const own = crypto.agreementKeyPair(new Uint8Array(32).fill(3));
     for (const length of [0, 1, 31, 32, 33, 63, 64, 65, 1000]) {
       const some = new Uint8Array(length).fill(9);
@@ -128,7 +128,7 @@ describe.each(BOTH)('%s', (_name, crypto) => {
     }
   });
 
-  it('stops a caller who hands in a secret of another length', () => {
+  it('throws for a secret of the wrong length', () => {
     const short = new Uint8Array(31);
     const whole = new Uint8Array(32);
     for (const call of [
@@ -144,7 +144,7 @@ describe.each(BOTH)('%s', (_name, crypto) => {
     }
   });
 
-  it('signs with what a key holds now, not with what it held when it was first used', () => {
+  it("signs with a key's current bytes, not with a cached copy", () => {
     const { publicKey, secretKey } = crypto.keyPair(new Uint8Array(32).fill(1));
     const message = fromHex('00ff')!;
     expect(crypto.verify(publicKey, message, crypto.sign(secretKey, message))).toBe(true);
@@ -156,7 +156,7 @@ describe.each(BOTH)('%s', (_name, crypto) => {
     expect(crypto.verify(publicKey, message, crypto.sign(secretKey, message))).toBe(true);
   });
 
-  it('gives a tag for each key, also when keys take turns and inputs are longer than one chunk of its memory', () => {
+  it('computes correct tags for alternating keys and inputs longer than one memory chunk', () => {
     const long = new Uint8Array(40_000).map((_, i) => i);
     for (const fill of [1, 2, 1, 3]) {
       const key = new Uint8Array(32).fill(fill);
@@ -166,7 +166,7 @@ describe.each(BOTH)('%s', (_name, crypto) => {
     }
   });
 
-  it('hashes and derives as everybody else does', () => {
+  it('matches the standard hash and key derivation', () => {
     for (const length of [0, 1, 64, 1023, 1024, 1025, 100_000]) {
       const message = new Uint8Array(length).fill(length);
       expect(hex(crypto.hash(message))).toBe(createHash('sha256').update(message).digest('hex'));
@@ -181,14 +181,14 @@ describe.each(BOTH)('%s', (_name, crypto) => {
 });
 
 describe('AES-256-GCM at rest', () => {
-  it('opens what was sealed and nothing with one bit turned', () => {
+  it('decrypts its own output, and rejects it with any bit flipped', () => {
     fc.assert(
       fc.property(bytes(32), bytes(12), text, text, fc.nat(), (key, nonce, associated, plain, at) => {
         const sealed = sealAtRest(key, nonce, associated, plain);
         expect(openAtRest(key, nonce, associated, sealed)).toEqual(plain);
-        expect(openAtRest(key, nonce, associated, turned(sealed, at % (sealed.length * 8)))).toBe(null);
-        expect(openAtRest(turned(key, at % 256), nonce, associated, sealed)).toBe(null);
-        expect(openAtRest(key, turned(nonce, at % 96), associated, sealed)).toBe(null);
+        expect(openAtRest(key, nonce, associated, flipBit(sealed, at % (sealed.length * 8)))).toBe(null);
+        expect(openAtRest(flipBit(key, at % 256), nonce, associated, sealed)).toBe(null);
+        expect(openAtRest(key, flipBit(nonce, at % 96), associated, sealed)).toBe(null);
         expect(openAtRest(key, nonce, new Uint8Array([...associated, 0]), sealed)).toBe(null);
       }),
       { numRuns: 50 },
@@ -208,7 +208,7 @@ const LOW_ORDER: readonly string[] = [
   'eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f',
 ];
 
-function turned(from: Uint8Array, bit: number): Uint8Array {
+function flipBit(from: Uint8Array, bit: number): Uint8Array {
   const out = from.slice();
   out[bit >> 3]! ^= 1 << (bit & 7);
   return out;

@@ -14,7 +14,7 @@ function checked(pieces: readonly Uint8Array[]): void {
   pieces.forEach((piece, i) => expect(hex(digests.subarray(i * 32, i * 32 + 32))).toBe(sha256(piece)));
 }
 
-it('hashes every piece as node:crypto does, whatever lies beside it', () => {
+it('hashes every input like node:crypto, regardless of the others in the batch', () => {
   for (let length = 0; length <= 200; length++) checked(Array.from({ length: 5 }, (_, i) => Buffer.alloc(length + i, 0xa5 + i)));
   const piece = fc.oneof(
     { weight: 20, arbitrary: fc.uint8Array({ maxLength: 300 }) },
@@ -23,7 +23,7 @@ it('hashes every piece as node:crypto does, whatever lies beside it', () => {
   fc.assert(fc.property(fc.array(piece, { maxLength: 40 }), checked), { numRuns: 200 });
 });
 
-it('hashes thousands of pieces, also of equal width', () => {
+it('hashes thousands of inputs, also of equal length', () => {
   checked(Array.from({ length: 3000 }, (_, i) => Buffer.alloc(i % 7, i)));
   checked(Array.from({ length: 200 }, (_, i) => Buffer.alloc(4000 + i, i)));
   const rows = Buffer.alloc(65 * 2500, 'abc');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { PolicyFiles } from './files.ts';
 
-it('keeps a burst of large routine decisions whole, and only a sample of a flood', () => {
+it('logs every decision of a short burst, but only a sample of a flood', () => {
   const home = mkdtempSync(join(tmpdir(), 'skein-policy-'));
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => {

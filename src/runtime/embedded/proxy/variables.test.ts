@@ -32,7 +32,7 @@ test.each(['http://me:secret@', 'socks5://me:secret@a', 'me:secret@a:port', 'htt
   (value) => expect(() => choose('https://x.invalid', { HTTPS_PROXY: value })).toThrow(/^HTTPS_PROXY is not(?!.*secret)/),
 );
 
-test('child processes get both lists and loopback, or a lone asterisk', () => {
+test('child processes get both NO_PROXY lists plus loopback, or just an asterisk', () => {
   const list = 'a,b,localhost,127.0.0.1,::1';
   expect(childProxyVariables({ no_proxy: 'a', NO_PROXY: 'b', HTTP_PROXY: 'c' })).toEqual({
     no_proxy: list,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openForWriting, storeError } from './database.ts';
 
-it('opens with a log that is synced at every commit: a killed process would not show the difference', () => {
+it('syncs the write-ahead log at every commit', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-pragma-'));
   const database = openForWriting(join(directory, 'store.db'));
   const value = (name: string): unknown => Object.values(database.prepare(`PRAGMA ${name}`).get()!)[0];

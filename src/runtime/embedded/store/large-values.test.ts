@@ -112,7 +112,7 @@ it.each([
   expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
 });
 
-it('raises the layout with the first block that has a reference', () => {
+it('raises the layout version with the first block that has a reference', () => {
   const store = newStore();
   const layouts = ['small', PLAIN].map((value) => {
     store.commit([{ full: '{}', writes: [write('a', JSON.stringify([value]))] }]);

@@ -30,7 +30,7 @@ const commits = fc.array(
 
 const opened = () => ({ writer: ledgerWriter({ realm: 'r', host: '00000000002a' }, 3), length: 5 });
 
-it('gives back what was packed, commit by commit, also in a buffer that was used before', () => {
+it('round-trips each commit, also in a reused buffer', () => {
   fc.assert(
     fc.property(commits, (some) => {
       const full = some.map((one, i) => ({ ...one, sequence: i + 1 }));
@@ -69,7 +69,7 @@ it('gives back what was packed, commit by commit, also in a buffer that was used
   );
 });
 
-it('refuses what could not be read back as it was, before anything of the commit is packed', () => {
+it('rejects a value that would not round-trip before it packs any of the commit', () => {
   const packet = new Packet(opened(), null);
   const bad: Omit<Commit, 'sequence'>[] = [
     { writes: [{ room: 'r', table: 't', key: '\ud800', version: 1, value: '1' }], entries: [] },

@@ -49,8 +49,8 @@ function read(store: Store): readonly string[] {
   return all;
 }
 
-describe('a sealed store', () => {
-  it('fills a page from beyond the records whose key was erased', () => {
+describe('an encrypted store', () => {
+  it('fills a page by skipping records whose key was erased', () => {
     const keys = new SegmentKeys({ path: join(directory, 'pages.keys'), master: new Uint8Array(32) });
     const sealed = new SealedStore(disk().store, keys, byScope);
     for (const key of ['a/1', 'b/1', 'b/2', 'b/3', 'c/1', 'c/2']) write(sealed, key, key);
@@ -62,7 +62,7 @@ describe('a sealed store', () => {
     expect(page).toEqual(['a/1', 'c/1']);
   });
 
-  it('gives back what was written, and its disk shows no word of it', () => {
+  it('reads back what was written, and stores no plaintext', () => {
     const { store, text } = disk();
     const path = join(directory, 'a.keys');
     const master = randomBytes(32);
@@ -73,7 +73,7 @@ describe('a sealed store', () => {
     expect(() => new SegmentKeys({ path, master: randomBytes(32) })).toThrow('encrypted with a different key');
   });
 
-  it('reads on after its keys and its master were changed, and nothing of a segment whose keys are gone', () => {
+  it('stays readable after key rotation, except for segments whose keys were erased', () => {
     const { store } = disk();
     const path = join(directory, 'b.keys');
     const keys = new SegmentKeys({ path, master: randomBytes(32) });
@@ -90,7 +90,7 @@ describe('a sealed store', () => {
     expect(read(new SealedStore(store, new SegmentKeys({ path, master: next }), byScope))).toEqual(['other']);
   });
 
-  it('does not take a value for that of another record', () => {
+  it('rejects a value that was copied from another record', () => {
     const { store } = disk();
     const keys = new SegmentKeys({ path: join(directory, 'c.keys'), master: randomBytes(32) });
     write(new SealedStore(store, keys, byScope), 's1/x', 'mine');
@@ -101,14 +101,14 @@ describe('a sealed store', () => {
   });
 });
 
-describe('the file of keys', () => {
+describe('the key file', () => {
   const master = randomBytes(32);
   afterEach(() => {
     vi.restoreAllMocks();
     syncBuiltinESMExports();
   });
 
-  it('stays as it was where the disk takes only a part of the next one', () => {
+  it('is unchanged after a partial write of its replacement', () => {
     const path = join(directory, 'full.keys');
     const sealed = new SegmentKeys({ path, master }).seal('a', '', 'words');
     const program = `
@@ -121,7 +121,7 @@ describe('the file of keys', () => {
     expect(stderr).toContain('EFBIG');
   });
 
-  it('holds every key that seals something, also after it could not be written once', () => {
+  it('contains every key in use, also after a failed write', () => {
     const path = join(directory, 'again.keys');
     const keys = new SegmentKeys({ path, master });
     fs.mkdirSync(`${path}.new`);
@@ -131,7 +131,7 @@ describe('the file of keys', () => {
     expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
   });
 
-  it('is overwritten only when no power cut can give it its name back', () => {
+  it('is wiped only after its replacement is durable', () => {
     const path = join(directory, 'cut.keys');
     const keys = new SegmentKeys({ path, master });
     const sealed = keys.seal('a', '', 'words');

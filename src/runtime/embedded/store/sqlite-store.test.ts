@@ -16,7 +16,7 @@ const full = (sequence: number): Commit => {
   return { sequence, writes: [write], entries: [] };
 };
 
-it('lets nothing follow a group that failed, also what was at the thread already', async () => {
+it('commits nothing after a failed group, including commits already sent to the writer thread', async () => {
   const path = join(directory, 'store.db');
   const store = new SqliteStore({ path, realm: 'test', host: '0123456789ab' });
   await new Promise<void>((resolve) => store.open(() => resolve()));

@@ -12,7 +12,7 @@ const TURNS = 150;
 const TEXT = 'x'.repeat(4000); // a page each
 
 it.each([0, Infinity])(
-  'is folded beside the commits, and a power cut leaves all that was synced (inline below %d ms)',
+  'is checkpointed alongside commits, and keeps all synced data after a power cut (inline below %d ms)',
   async (inlineSyncMsMax) => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
     const place = (name: string): string => join(directory, name);
@@ -87,7 +87,7 @@ it.each([0, Infinity])(
   },
 );
 
-it('does not pass for empty while a reader keeps what was deleted in it', () => {
+it('is not reported as empty while a reader pins deleted data in it', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
   const path = join(directory, 'store.db');
   const database = openForWriting(path);

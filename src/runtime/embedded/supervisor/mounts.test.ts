@@ -4,7 +4,7 @@ import { parseMountInfo } from './mount-table.ts';
 const line = (id: number, parent: number, path: string, flags = 'rw,relatime'): string =>
   `${id} ${parent} 8:1 / ${path} ${flags} shared:1 - ext4 /dev/sda rw`;
 
-it('knows which mounts a path leads to: not those under a later one', () => {
+it('omits mounts that a later mount hides', () => {
   const mounts = parseMountInfo(
     [
       line(20, 1, '/'),
@@ -28,7 +28,7 @@ it('knows which mounts a path leads to: not those under a later one', () => {
   ]);
 });
 
-it('takes a table without a root for empty', () => {
+it('treats a mount table without a root as empty', () => {
   expect(parseMountInfo('').length).toBe(0);
   expect(parseMountInfo(line(5, 4, '/only')).some((mount) => mount.reachable)).toBe(false);
 });

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { NewPids, pidsBetween } from './new-pids.ts';
 import { killMarked, MARKER, markCommand, measureUsage } from './process-table.ts';
 
-async function killsIt(execution: string, script: string, env: NodeJS.ProcessEnv): Promise<void> {
+async function expectKilled(execution: string, script: string, env: NodeJS.ProcessEnv): Promise<void> {
   const child = spawn('/bin/sh', ['-c', `${script} echo; read -r never`], { env, stdio: ['pipe', 'pipe', 'ignore'] });
   const ended = once(child, 'exit');
   await once(child.stdout, 'data');
@@ -15,12 +15,12 @@ async function killsIt(execution: string, script: string, env: NodeJS.ProcessEnv
 
 it.skipIf(process.platform !== 'linux')('finds a process without an environment', async () => {
   const execution = `bare-${process.pid}`;
-  await killsIt(execution, markCommand(execution), {});
+  await expectKilled(execution, markCommand(execution), {});
 });
 
 it('finds a process by its environment where the shell may not mark it', async () => {
   const execution = `named-${process.pid}`;
-  await killsIt(execution, process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '', {
+  await expectKilled(execution, process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '', {
     [MARKER]: execution,
   });
 });

@@ -12,7 +12,7 @@ afterEach(() => rmSync(home, { recursive: true, force: true }));
 
 const entry = { execution: 'unknown-1', label: 'a task', command: 'sleep 60' };
 
-it('ends a group that was never ended, after a torn last line too, and forgets it', async () => {
+it("kills and forgets a leftover process group, even if the record's last line is truncated", async () => {
   const file = join(home, 'new', 'processes.jsonl');
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
   const ended = new Promise((resolve) => void child.once('exit', (_, signal) => resolve(signal)));
@@ -25,7 +25,7 @@ it('ends a group that was never ended, after a torn last line too, and forgets i
   expect(readFileSync(file, 'utf8')).toBe('');
 });
 
-it('never touches a pid that is someone else by now, nor an execution that was over', async () => {
+it('never kills a reused pid or a finished execution', async () => {
   const file = join(home, 'processes.jsonl');
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
   const record = openRecord(file);
@@ -41,6 +41,6 @@ it('never touches a pid that is someone else by now, nor an execution that was o
   await ended;
 });
 
-it('has nothing to do where there is no file', async () => {
+it('does nothing if the record file is missing', async () => {
   expect(await cleanUp(join(home, 'none'))).toEqual({ groups: 0, escaped: 0 });
 });

@@ -61,7 +61,7 @@ test('of agents that see an expiry at the same moment, at most one gets the lock
   expect(new Set(rounds.flat())).toEqual(new Set(views));
 });
 
-test('the gate closes before the clock makes a refresh due', () => {
+test('the gate closes before a token refresh becomes due', () => {
   const { start } = machine(6 * 60_000 + 500);
   const views = [start(), start()];
   expect(contend(views)).toEqual(views);

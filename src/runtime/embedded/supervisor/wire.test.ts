@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesFrames, FRAME, frameReader, jsonFrame } from './wire.ts';
 
-it('gives back the frames that were written, wherever the stream is cut', () => {
+it('decodes the written frames wherever the stream is split', () => {
   const message = fc.record({ verb: fc.constant('credit' as const), id: fc.nat(), bytes: fc.nat() });
   const output = fc.tuple(
     fc.constantFrom(FRAME.live, FRAME.stdout, FRAME.stderr),
@@ -39,7 +39,7 @@ it('sends large output in pieces', () => {
   expect(sizes).toEqual([9, 65_536, 9, 65_536, 9, 65_536, 9, 3_392]);
 });
 
-it('refuses a length that no sender writes', () => {
+it('rejects an invalid frame length', () => {
   const read = frameReader({ json: () => undefined, bytes: () => undefined });
   expect(() => read(Buffer.from([0xff, 0xff, 0xff, 0xff, 0]))).toThrow('not this version of Skein');
 });

@@ -3,7 +3,7 @@ import { runFleet } from './fleet.ts';
 import { drawFleet, FAULT_CLASSES, type FleetRequest } from './options.ts';
 import { reproductionCommand, shrinkFleet } from './shrink.ts';
 
-it('a failure that takes 3 s of storm, 20 agents, a lossy network and one cut is made as small as that', () => {
+it('shrinks a failing scenario to the duration, agents and faults that it needs', () => {
   const seed = String(
     Array.from({ length: 100 }, (_, n) => n).find((n) =>
       drawFleet({ seed: String(n) }).incidents.some(({ kind }) => kind === 'partition'),

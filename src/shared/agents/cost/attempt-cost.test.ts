@@ -62,7 +62,7 @@ test.each([
   expect(priced(spec, { type: 'assistant', message: { model, usage } }, false)).toMatchObject({ cost, isEstimate: true });
 });
 
-test('thoughts count as output, and a side request does not stand in for an unknown model', () => {
+test('counts reasoning tokens as output, and does not infer an unknown model from a side request', () => {
   const used = { input_tokens: 1000, output_tokens: 10, total_tokens: 1100 };
   const cost = (models) => priced(agent('gemini', 'gemini-json'), { type: 'result', stats: { models } }).cost;
   expect(cost({ 'gemini-2.5-pro': used })).toBe(2250);

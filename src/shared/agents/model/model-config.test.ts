@@ -11,8 +11,8 @@ const choose = (
 ): ReturnType<typeof chooseModel> => chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
 const baseUrl = 'http://127.0.0.1:8080/v1';
 
-describe('a model that is asked for', () => {
-  test('is words in the arguments of its agent, and the same model when they are read back', () => {
+describe('a model configuration', () => {
+  test("round-trips through the agent's arguments", () => {
     const price = fc.option(fc.record({ input: fc.nat(1e9), output: fc.nat(1e9) }), { nil: null });
     const wish = fc.record({
       baseUrl: fc.constantFrom(baseUrl, 'https://h/v1'),
@@ -30,7 +30,7 @@ describe('a model that is asked for', () => {
     );
   });
 
-  test('gets its key by the name of a variable, and by no other way', () => {
+  test('takes its API key only from a named environment variable', () => {
     const env = { OPENAI_COMPATIBLE_API_KEY: 'sk-secret', OPENAI_API_KEY: 'sk-other' };
     const answer = resolveAgent(
       {
@@ -55,7 +55,7 @@ describe('a model that is asked for', () => {
     expect(choose('model:openai-compatible/x', { baseUrl })).toMatchObject({ ok: true, model: { keyFrom: '' } });
   });
 
-  test('is refused with what to do when a part of it is missing or wrong', () => {
+  test('is rejected with a remedy if it is incomplete or invalid', () => {
     const said = (...args: Parameters<typeof choose>): string => {
       const chosen = choose(...args);
       return chosen.ok ? 'taken' : `${chosen.kind}: ${chosen.what}; ${chosen.next}`;

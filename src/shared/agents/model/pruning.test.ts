@@ -71,7 +71,7 @@ it('expires a result whose file is no longer named, but not one that is still ed
   expect(notes([['read', { path: 'a.js' }], ...edits('a.js')])[0]).toBe('');
 });
 
-it('keeps the task, the newest result and every pair, and never makes a server read more again than it drops', () => {
+it('keeps the task, the newest result and call-result pairs, and never invalidates more cache than it drops', () => {
   const step = fc.tuple(
     fc.constantFrom('read', 'read', 'edit', 'write', 'search', 'check'),
     fc.record({ path: fc.constantFrom('a', 'b', 'c', 'd', 7, null) }),

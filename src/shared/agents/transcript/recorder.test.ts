@@ -197,7 +197,7 @@ describe('a transcript', () => {
     expect(events().at(-1)).toEqual(['end', 'interrupted']);
   });
 
-  it('marks its limit and still keeps the last words of a flood', async () => {
+  it('marks where it reached its size limit, and keeps the end of the output', async () => {
     const { run, events, path } = attempt(
       'yes 0123456789012345678901234567890123456789 | head -c 20000000; echo; echo last words',
     );
@@ -218,7 +218,7 @@ describe('a transcript', () => {
     expect(events()[1]).toEqual(['message', 'key ***.']);
   });
 
-  it('continues after a line that a crash tore', async () => {
+  it('continues after a line that a crash truncated', async () => {
     const { run, events, path } = attempt('true');
     await run();
     appendFileSync(path, '{"at":1,"type":"mess');

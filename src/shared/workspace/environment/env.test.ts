@@ -33,7 +33,7 @@ const user = {
 };
 const base = { from: user, temp: '/tmp/own', port: 4711 };
 
-describe('the environment of a child', () => {
+describe('the environment of a child process', () => {
   it('keeps the terminal type and the settings of compilers', () => {
     const settings = { TERM: 'xterm', CC: 'clang', CGO_ENABLED: '0', GOFLAGS: '-mod=vendor' };
     expect(childEnv({ ...base, from: { ...user, ...settings } })).toMatchObject(settings);
@@ -55,14 +55,14 @@ describe('the environment of a child', () => {
     expect(Object.values(env).filter((value) => ['a', 'b', 'c', 'd', 'e', 'f', 'g'].includes(value))).toEqual([]);
   });
 
-  it('passes a withheld variable by its name alone', () => {
+  it('passes a withheld variable only if it is requested by name', () => {
     const env = childEnv({ ...base, passEnv: ['ANTHROPIC_API_KEY', 'NOT_SET'] });
     expect(env.ANTHROPIC_API_KEY).toBe('d');
     expect(env).not.toHaveProperty('GITHUB_TOKEN');
     expect(env).not.toHaveProperty('NOT_SET');
   });
 
-  it('never passes what loads code into every program, even by name', () => {
+  it('never passes variables that inject code, even on request', () => {
     const env = childEnv({ ...base, passEnv: ['NODE_OPTIONS', 'LD_PRELOAD', 'npm_lifecycle_event'] });
     expect(env).not.toHaveProperty('NODE_OPTIONS');
     expect(env).not.toHaveProperty('LD_PRELOAD');
@@ -85,11 +85,11 @@ describe('the environment of a child', () => {
     'STRIPE_SECRET_KEY',
     'GOOGLE_APPLICATION_CREDENTIALS',
     'NPM_AUTH',
-  ])('takes %s for a secret', (name) => {
+  ])('treats %s as a secret', (name) => {
     expect(isSecretName(name)).toBe(true);
   });
 
-  it('brings a Node when the PATH has none', () => {
+  it('adds Node to a PATH that lacks it', () => {
     expect(userPath({ PATH: '/nowhere' }, '/opt/skein/bin/node').split(delimiter)).toEqual(['/nowhere', '/opt/skein/bin']);
   });
 

@@ -9,13 +9,13 @@ import { trailers } from './commits.ts';
 
 describe('pathProblem', () => {
   it.each(['a', 'src/ä b.ts', '.github/ci.yml', '.gitignore', 'git~x', 'console.ts', 'a/.gitkeep', '[id]/page.tsx'])(
-    'takes %s',
+    'accepts %s',
     (path) => {
       expect(pathProblem(path)).toBeNull();
     },
   );
   it.each(['a:b', ':a', '*', 'a?', 'a\\b', 'nul', 'aux.js', 'a./b', 'a ', '<"|>', '.git.x'])(
-    'takes the unportable %s',
+    'accepts the unportable %s',
     (path) => {
       expect(pathProblem(path)).toBeNull();
     },
@@ -49,7 +49,7 @@ describe('linkProblem', () => {
     ['a/b/c', '../../d/e'],
     ['a', './b/./c'],
     ['a/b', '..'],
-  ])('takes %s -> %s', (path, target) => {
+  ])('accepts %s -> %s', (path, target) => {
     expect(linkProblem(path, target)).toBeNull();
   });
   it.each([
@@ -65,7 +65,7 @@ describe('linkProblem', () => {
   ])('refuses %s -> %s', (path, target) => {
     expect(linkProblem(path, target)).not.toBeNull();
   });
-  it('lets no link out of the top', () => {
+  it('lets no link escape the repository root', () => {
     const part = fc.constantFrom('..', '.', 'a', 'b', '');
     fc.assert(
       fc.property(
@@ -84,7 +84,7 @@ describe('linkProblem', () => {
 });
 
 describe('names', () => {
-  it('makes of any task id one path component that is safe in a ref and different from all others', () => {
+  it('turns any task id into a unique path component that is valid in a git ref', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ unit: 'grapheme', minLength: 1 }), (one, two) => {
         expect(taskSlug(one)).toMatch(/^[a-z0-9][a-z0-9_-]{0,49}$/);
@@ -97,7 +97,7 @@ describe('names', () => {
       'task-',
     ]);
   });
-  it('knows what is one name where case and Unicode form do not count, directories included', () => {
+  it('detects file and directory names that differ only in case or Unicode normalisation', () => {
     const names = new PathCollisionIndex();
     names.add('Docs/Ä/x.md');
     expect(
@@ -106,7 +106,7 @@ describe('names', () => {
   });
 });
 
-it('rewrites the ignore rules of a directory so that they mean the same at the top', () => {
+it("rewrites a directory's ignore rules relative to the repository root", () => {
   const text = '# words\n\n*.log\n!keep.log\n/out\nsub/x\nbuild/\r\n\\#odd\n';
   expect(rebaseIgnoreRules(text, 'p[1]/q').split('\n')).toEqual([
     '',

@@ -47,14 +47,14 @@ limits: { minutes: 20, cost: 5 }
     expect(refused('agents:\n  a: { preset: claude, arg: [x] }\n')[0]).toContain('did you mean args?');
   });
 
-  test('bounds hold and the line is named', () => {
+  test('a value out of range is rejected with its line', () => {
     expect(refused('limits:\n  agents: 0\n')[0]).toMatch(/^skein\.yaml:2: limits\.agents /);
     expect(refused('limits:\n  minutes: soon\n')[0]).toMatch(/^skein\.yaml:2: limits\.minutes /);
     expect(refused('agents:\n  1st: { preset: claude }\n')[0]).toMatch(/^skein\.yaml:2: "1st" is not a valid agent name/);
     expect(refused('agents:\n  x: {}\n')[0]).toBe('skein.yaml:2: agent x needs exactly one of preset:, command: and model:');
   });
 
-  test.each(['test', '7'])('a wrong choice, such as %s, gets the valid ones', (value) => {
+  test.each(['test', '7'])('an invalid choice, such as %s, is rejected with the valid ones', (value) => {
     expect(refused(`checks:\n  - { command: make, kind: ${value} }\n`)).toEqual([
       'skein.yaml:2: checks.0.kind must be one of tests, findings, build',
     ]);
@@ -63,7 +63,7 @@ limits: { minutes: 20, cost: 5 }
     );
   });
 
-  test('broken YAML, a list and a billion laughs are refused with words', () => {
+  test('invalid YAML, a top-level list and exponential aliases are rejected with a clear message', () => {
     expect(refused('checks: [npm test')[0]).toMatch(/^skein\.yaml:\d+: /);
     expect(refused('- npm test\n')[0]).toContain('a mapping with the keys checks, setup, directory');
     const laughs = `a: &a [x,x,x,x,x,x,x,x,x,x]\n${'bcdefgh'
@@ -78,7 +78,7 @@ limits: { minutes: 20, cost: 5 }
   });
 });
 
-describe('what is in force', () => {
+describe('the effective settings', () => {
   const file: SkeinFile = { limits: { minutes: 20, agents: 3, cost: 5 } };
 
   test('a flag beats the environment, which beats the file, which beats the default', () => {
@@ -90,7 +90,7 @@ describe('what is in force', () => {
     expect(got.attemptsMax).toEqual({ value: null, from: 'default' });
   });
 
-  test('a limit on money is kept to the cent, whether it is said or written', () => {
+  test('a cost limit keeps its cents, whether from a flag or from the file', () => {
     const own: SkeinFile = { limits: { each: { cost: 0.4 } } };
     const { allowances } = settings(['--limit', 'claude.cost=1.25', '--limit', 'each.tokens=1.5M'], {}, own);
     expect(allowances).toMatchObject({
@@ -106,7 +106,7 @@ describe('what is in force', () => {
     ['each.cost=5k', /"5k" is not a valid value for cost/, '--limit each.cost=2.50'],
     ['each.memroy=4G', /did you mean memory\?/, '--limit each.memory=4G'],
     ['run.agents=2', /unknown limit/, '--max-agents'],
-  ])('the limit %s is refused in words', (text, what, next) => {
+  ])('the limit %s is rejected with a clear message', (text, what, next) => {
     const result = resolveSettings(flagsOf('--limit', text), {}, {});
     expect(result).toMatchObject({ ok: false, problem: { kind: 'usage', next: expect.stringContaining(next) } });
     expect(result).toMatchObject({ problem: { what: expect.stringMatching(what) } });

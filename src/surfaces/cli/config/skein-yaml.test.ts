@@ -204,7 +204,7 @@ describe('the file that skein init writes', () => {
     expect(SCHEMA_PATH).toMatch(/^\.\/node_modules\/skein\/schema\/skein-yaml\.v1\.json$/);
   });
 
-  test('its examples are right once they are no comments any more', () => {
+  test('has examples that are valid when uncommented', () => {
     const text = skeinYaml(prepared([], null, 10, 3)).replaceAll(/^(\s*)# (?=agents:|policies:|setup:|checks:| )/gm, '$1');
     const file = parseSkeinFile(text);
     if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
@@ -215,7 +215,7 @@ describe('the file that skein init writes', () => {
     });
   });
 
-  test('what would change is told line by line, comments aside', () => {
+  test('is compared with the existing file line by line, ignoring comments', () => {
     expect(changedLines('# mine\nlimits:\n  minutes: 5\n', '# ours\nlimits:\n  minutes: 10\n')).toEqual([
       '+   minutes: 10',
       '-   minutes: 5',

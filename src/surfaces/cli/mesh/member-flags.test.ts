@@ -7,7 +7,7 @@ import { actOptions, checkFlags, gatherOptions } from './member-flags.ts';
 
 const flagsOf = (line) => parseFlags('mesh', line.split(' '), MESH.mesh.flags, 9).value;
 
-test('the flags of act become its options', () => {
+test('the flags of `mesh act` become its options', () => {
   const flags = flagsOf('--at +30s --quorum 90% --window 20 --timeout 2m --margin 1s --key k --member a --label zone=eu=1');
   expect(actOptions(flags, 1_000)).toEqual({
     at: 31_000,
@@ -21,7 +21,7 @@ test('the flags of act become its options', () => {
   });
 });
 
-test('a gather agrees on an own field of the answer', () => {
+test('a gather compares answers by an own property, not an inherited one', () => {
   const { agreeOn, hedge } = gatherOptions(flagsOf('--agree-on constructor --hedge'));
   expect([agreeOn({ constructor: 1 }), agreeOn({}), agreeOn(null), hedge]).toEqual([1, undefined, undefined, true]);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseOnCallHours } from './on-call.ts';
 
-test('on-call windows are read as people write them', () => {
+test('parses on-call windows in everyday notation', () => {
   expect(parseOnCallHours('mon-fri 9:00-17:30, sat 10-12')).toEqual([
     { days: [1, 2, 3, 4, 5], from: 540, to: 1_050 },
     { days: [6], from: 600, to: 720 },

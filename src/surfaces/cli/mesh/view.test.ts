@@ -42,8 +42,8 @@ const top: MeshTop = {
   incidents: [],
 };
 
-describe('a mesh on a terminal', () => {
-  test('is a cell for each sector, what is wrong, and what takes long, on lines that fit', () => {
+describe('the terminal view of a mesh', () => {
+  test("shows sectors, problems and slow work within the terminal's width", () => {
     const lines = meshFrame(top, 100_000, style);
     expect(lines[0]).toBe('30,000 agents  29,700 active  frozen: sector/3  up 1 min 40 s');
     expect(lines[1]).toBe(`  sectors  ···‖········✗${'·'.repeat(37)}`);
@@ -53,7 +53,7 @@ describe('a mesh on a terminal', () => {
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(72);
   });
 
-  test('shows the most urgent of what was escalated with the command that settles it, and nothing when there is none', () => {
+  test('shows the most urgent escalation, if any, with the command that resolves it', () => {
     const urgent = {
       count: 2,
       id: '00000000005000-000001',
@@ -71,7 +71,7 @@ describe('a mesh on a terminal', () => {
     expect(meshFrame(top, 100_000, style).join('\n')).not.toContain('escalated');
   });
 
-  test('says once what happened', () => {
+  test('prints each event once', () => {
     const incident = {
       at: 100_500,
       failure: 'AGENT_CRASH',

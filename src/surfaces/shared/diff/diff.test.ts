@@ -6,8 +6,8 @@ const head = (path: string): string => `diff --git a/${path} b/${path}\nindex 1.
 const text = (side: Row['before']): string | null => (side === null ? null : side.parts.map((part) => part.text).join(''));
 const shown = (rows: readonly Row[]): unknown[] => rows.map(({ before, after }) => [text(before), text(after)]);
 
-describe('a diff as two sides', () => {
-  test('a line that changed stands beside what it was, below lines that were put before it', () => {
+describe('a side-by-side diff', () => {
+  test('pairs a changed line with its old version, below lines inserted before it', () => {
     const [file] = readDiff(
       `${head('a.js')}@@ -1,2 +1,5 @@ class A {\n keep\n-function end (data) {\n+/**\n+ * @param {string} data\n+ */\n+function end (data = '') {\n`,
     );
@@ -26,7 +26,7 @@ describe('a diff as two sides', () => {
     expect(rows[4]!.after!.number).toBe(5);
   });
 
-  test('files that are new, gone, moved or binary say so', () => {
+  test('marks added, deleted, renamed and binary files', () => {
     const files = readDiff(
       [
         'diff --git a/n b/n\nnew file mode 100644\n--- /dev/null\n+++ b/n\n@@ -0,0 +1 @@\n+x',
@@ -84,7 +84,7 @@ describe('a diff as two sides', () => {
     expect(file!.hunks[0]!.rows).toHaveLength(200_000);
   });
 
-  test('what is no diff is no file, and never an error', () => {
+  test('returns no files and no error for text that is not a diff', () => {
     expect(readDiff('')).toEqual([]);
     fc.assert(fc.property(fc.string({ maxLength: 200 }), (noise) => void readDiff(`${head('a')}@@ -1,9 +1,9 @@\n${noise}`)));
   });

@@ -62,7 +62,7 @@ it('marks only the values of missing entries for display', () => {
   expect(reader.restoreReadably(2, third)).toEqual(ended(JSON.stringify({ a: '[pruned]', b: B, n: 1 })));
 });
 
-it('takes no signal for a reference, and refers to no earlier run', () => {
+it('does not mistake a signal for a reference, and never references an earlier run', () => {
   const [first, second] = store([A, [A]]);
   const values = new SharedValues();
   values.restore(0, first);

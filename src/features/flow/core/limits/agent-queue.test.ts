@@ -3,37 +3,37 @@ import { AgentQueue } from './agent-queue.ts';
 import type { FlowAgent } from '../plan.ts';
 
 const agent = { name: 'a', atOnce: 3, timeoutMs: 1_000, retry: { triesMax: 1 } } as FlowAgent;
-const line = (lanes: readonly string[]): AgentQueue => {
+const createQueue = (lanes: readonly string[]): AgentQueue => {
   const made = new AgentQueue(agent);
   for (const [n, lane] of lanes.entries()) made.add(`${n}`, lane, 'waiting', 0);
   return made;
 };
-const begun = (of: AgentQueue, now: number): string[] => {
+const startReady = (of: AgentQueue, now: number): string[] => {
   const keys: string[] = [];
   for (let key = of.begin(now, false); key !== null; key = of.begin(now, false)) keys.push(key);
   return keys;
 };
 
-it('one of each lane is in hand, and no more than there are places', () => {
-  const made = line(['x', 'x', 'y', 'z', 'w']);
-  expect(begun(made, 0)).toEqual(['0', '2', '3']);
+it('runs one message per ordering key, up to the concurrency limit', () => {
+  const made = createQueue(['x', 'x', 'y', 'z', 'w']);
+  expect(startReady(made, 0)).toEqual(['0', '2', '3']);
   made.end('0', 'worked', 1);
   made.remove('x');
-  expect(begun(made, 1)).toEqual(['4']); // it waited longer than the second of x
+  expect(startReady(made, 1)).toEqual(['4']); // it waited longer than the second of x
   made.end('2', 'worked', 1);
   made.remove('y');
-  expect([begun(made, 1), made.running, made.size]).toEqual([['1'], 3, 3]);
+  expect([startReady(made, 1), made.running, made.size]).toEqual([['1'], 3, 3]);
 });
 
-it('while it is halted one goes ahead, ever more seldom, and all go on when that one does', () => {
-  const made = line(['x', 'y', 'z']);
+it('probes with one message and backoff while halted, and resumes all when it succeeds', () => {
+  const made = createQueue(['x', 'y', 'z']);
   const looks: number[] = [];
-  for (const key of begun(made, 0)) {
+  for (const key of startReady(made, 0)) {
     made.end(key, 'halted', 1);
     made.requeue(key);
   }
   for (let now = 2; now < 20_000; now++) {
-    const [key, ...more] = begun(made, now);
+    const [key, ...more] = startReady(made, now);
     if (key === undefined) continue;
     looks.push(now);
     expect(more).toEqual([]);
@@ -41,17 +41,17 @@ it('while it is halted one goes ahead, ever more seldom, and all go on when that
     made.requeue(key);
   }
   expect(looks).toEqual([501, 1_501, 3_501, 7_501, 12_501, 17_501]);
-  const [key] = begun(made, 30_000);
+  const [key] = startReady(made, 30_000);
   made.end(key!, 'worked', 30_001);
-  expect(begun(made, 30_001)).toHaveLength(2);
+  expect(startReady(made, 30_001)).toHaveLength(2);
 });
 
-it('who takes over begins at once, however often the one before failed', () => {
-  const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
+it('a new agent version starts at once, despite the failures of the previous one', () => {
+  const made = createQueue(Array.from({ length: 20 }, (_, n) => `${n}`));
   for (let n = 0; n < 10; n++) made.end(made.begin(n, false)!, 'failed', n);
   expect([made.begin(10, false), made.wakesAt(10)]).toEqual([null, 1_009]);
   made.onVersionChange(11);
-  expect([made.wakesAt(11), begun(made, 11)]).toEqual([0, ['10', '11', '12']]);
+  expect([made.wakesAt(11), startReady(made, 11)]).toEqual([0, ['10', '11', '12']]);
 });
 
 it.each([
@@ -59,10 +59,13 @@ it.each([
   ['unclear', 1],
   ['halted', 1],
   ['failed', 0],
-] as const)('when the one that went ahead of a rest ends as %s, %i begin without waiting for its time-out', (how, count) => {
-  const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
-  for (let n = 0; n < 10; n++) made.end(made.begin(0, false)!, 'failed', 0);
-  expect(begun(made, 1_000)).toEqual(['19']);
-  made.end('19', how, 1_001);
-  expect(begun(made, 1_501)).toHaveLength(count);
-});
+] as const)(
+  'when the probe after a failure pause ends as %s, %i messages start without waiting for its timeout',
+  (how, count) => {
+    const made = createQueue(Array.from({ length: 20 }, (_, n) => `${n}`));
+    for (let n = 0; n < 10; n++) made.end(made.begin(0, false)!, 'failed', 0);
+    expect(startReady(made, 1_000)).toEqual(['19']);
+    made.end('19', how, 1_001);
+    expect(startReady(made, 1_501)).toHaveLength(count);
+  },
+);

@@ -46,13 +46,13 @@ describe('a new fact', () => {
     ['of another relation', [city('A', { relation: 'likes' }), city('B', { relation: 'likes' })], ['A', 'B']],
     ['of another relation, dated', [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })], ['B']],
     ['without a relation, dated', ['A', 'B'].map((text, i) => ({ text, subject: 's', object: text, validFrom: i * DAY })), ['B']],
-  ])('%s', (_, facts, current) => {
+  ])('leaves the right values current: %s', (_, facts, current) => {
     const host = new MemoryHost();
     for (const fact of facts) learn(host, { ...fact, ...ann });
     expect(validAt(host)).toEqual(current);
   });
 
-  it('ends the memory that it names, until it is erased', () => {
+  it('supersedes the memory that it names, until it is erased', () => {
     const host = new MemoryHost();
     const loves = learn(host, { text: 'loves', ...ann });
     const before = host.now;
@@ -77,7 +77,7 @@ describe('a new fact', () => {
     expect(validAt(host, TODAY + 10 * DAY)).toEqual(['A', 'stays']);
   });
 
-  it('ends nothing of another user or author, and for a user nothing common', () => {
+  it("supersedes no fact of another user or author, and a user's fact supersedes no shared one", () => {
     const host = new MemoryHost();
     const bobs = learn(host, city('bob', { scope: 'instance', instance: userInstance('bob') }));
     const common = learn(host, city('common', { scope: 'universal', validFrom: DAY }));
@@ -97,7 +97,7 @@ describe('a new fact', () => {
     expect(validAt(host)).toEqual(expect.arrayContaining(['bob', 'common', 'own', 'published', 'rival']));
   });
 
-  it('ends any number of earlier values', () => {
+  it('supersedes any number of earlier values', () => {
     for (const relation of ['is', 'likes']) {
       const host = new MemoryHost();
       learn(host, city('latest', { relation, validFrom: 100 * DAY }));

@@ -11,7 +11,7 @@ const known = {
   why: '',
 } as const;
 
-it('names who said it, not who took it over, and tells what did not fit', () => {
+it('credits the original author of a copied memory, and reports what did not fit', () => {
   const found = [
     { ...known, id: 'a.1', text: 'the parser is fine', from: 'agent:a/ben', confidence: 700 },
     { ...known, id: 'a.2', text: 'ä'.repeat(200), confidence: 500 },
@@ -25,7 +25,7 @@ it('names who said it, not who took it over, and tells what did not fit', () => 
   });
 });
 
-it('has a text once, even if it is attended too', () => {
+it('includes a text once, even if it is also in working memory', () => {
   const attended = [{ id: 'a.9', type: 'instant', text: 'Bo likes  tea' }] as never;
   const found = [
     { ...known, id: 'a.1', text: 'bo likes tea', confidence: 700 },
@@ -46,7 +46,7 @@ it.each(['filler ', '填充', '🙂'])('quotes the matching passage of a memory 
   expect(context.tokens).toBeLessThanOrEqual(300);
 });
 
-it('says why it is empty', () => {
+it('explains why the context is empty', () => {
   const found = [{ ...known, id: 'a.1', text: 'x'.repeat(500), confidence: 700 }];
   expect(buildContext(16, [], found)).toMatchObject({ text: '', left: 1, gaps: ['no matching memory fits into 16 tokens'] });
   expect(buildContext(16, [], [], ['the search failed']).gaps).toEqual(['the search failed']);

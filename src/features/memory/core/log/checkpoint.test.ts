@@ -4,7 +4,7 @@ import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint }
 
 const NOW = 1_800_000_000_000;
 
-function three() {
+function threeReplicas() {
   const crypto = cheapCrypto();
   const [a, b] = [new Replica(crypto, 0), new Replica(crypto, 1)];
   const records = Array.from({ length: 13 }, (_, i) => a.write(null, { field: 'text', set: `record ${i}` }, NOW)!);
@@ -14,7 +14,7 @@ function three() {
 
 describe('a checkpoint', () => {
   it('is confirmed by a replica with the same operations, and by none with others', () => {
-    const { a, b, records } = three();
+    const { a, b, records } = threeReplicas();
     const checkpoint = decodeCheckpoint(encodeCheckpoint(makeCheckpoint(a.scope, a.keys)))!;
     expect(compareCheckpoint(b.scope, checkpoint)).toBe('same');
     expect(compareCheckpoint(b.scope, { ...checkpoint, records: 12 })).toBe('forged');

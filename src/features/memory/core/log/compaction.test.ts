@@ -49,7 +49,7 @@ function history(seed: string, steps = 150) {
   return { crypto, scopes, writers, write, meet, random };
 }
 
-function cutAll(scope: Scope, stable = Infinity): number {
+function compactAll(scope: Scope, stable = Infinity): number {
   const cut = new Compaction(scope, () => stable);
   const { size } = cut;
   while (!cut.step(50)) expect(size).toBeGreaterThan(0);
@@ -66,8 +66,8 @@ function stored(scope: Scope, logs: ScopeLogs, records: Map<string, Json>): Scop
   return again;
 }
 
-describe('a cut', () => {
-  it('changes nothing that is read, compared or written, and drops most of what was superseded', () => {
+describe('compaction', () => {
+  it('preserves the visible state and drops most superseded operations', () => {
     let [before, after] = [0, 0];
     for (let seed = 0; seed < 5; seed++) {
       const { scopes, write, meet } = history(`cut/${seed}`);
@@ -75,14 +75,14 @@ describe('a cut', () => {
       const [a, b] = scopes as [Scope, Scope];
       const whole = state(b);
       before += a.logs.reduce((sum, log) => sum + log.end, 0);
-      cutAll(a);
+      compactAll(a);
       after += a.logs.reduce((sum, log) => sum + log.end, 0);
       expect(state(a)).toBe(whole);
       for (let i = 0; i < 30; i++) write(i % 3);
       meet();
       expect(state(a)).toBe(state(b));
-      cutAll(a);
-      cutAll(b);
+      compactAll(a);
+      compactAll(b);
       expect(state(a)).toBe(state(b));
       // Folding again begins at the cut and ends where it was.
       const live = state(a);
@@ -93,7 +93,7 @@ describe('a cut', () => {
     expect(after).toBeLessThan(before * 0.75);
   });
 
-  it('stops before what speaks of something that is not stable', () => {
+  it('stops before an operation that refers to one that is not yet stable', () => {
     for (let seed = 0; seed < 5; seed++) {
       const { scopes, meet, random } = history(`part/${seed}`);
       meet();
@@ -110,7 +110,7 @@ describe('a cut', () => {
     }
   });
 
-  it('leaves superseded what was cut earlier, although what supersedes it is cut too, and knows when a memory began', () => {
+  it('keeps superseded values and creation times correct across repeated compactions', () => {
     const crypto = cheapCrypto();
     const scope = emptyScope(crypto);
     const [first, second] = [0, 1].map((n) => writerOf(scope, keysOf(crypto, n), 0)) as [
@@ -120,11 +120,11 @@ describe('a cut', () => {
     const created = first.create([{ field: 'belief', set: 'old words' }], NOW);
     if (!created.ok) throw new Error(created.message);
     first.sign();
-    cutAll(scope);
+    compactAll(scope);
     for (const set of ['newer', 'newest']) second.update(created.record, [{ field: 'belief', set }], NOW + 1000);
     second.create([{ field: 'text', set: 'the last one' }], NOW + 1000);
     second.sign();
-    cutAll(scope);
+    compactAll(scope);
     expect(scope.logs.map(({ base }) => base)).toEqual([1, 3]);
     const live = state(scope);
     scope.fold.clear();
@@ -144,17 +144,17 @@ describe('a cut', () => {
       const { record } = first.create([{ field: 'belief', set: 'first' }], NOW);
       first.update(record, [{ field: 'belief', set: 'a secret' }], NOW);
       first.sign();
-      cutAll(scope);
+      compactAll(scope);
       for (const set of ['third', 'fourth', 'fifth']) second.update(record, [{ field: 'belief', set }], NOW + 1000);
       second.sign();
-      cutAll(scope);
+      compactAll(scope);
       if (reloads) scope.fold.clear();
       second.erase(record, scope.fold.recordOperations(record), NOW + 2000);
       expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toContain('a secret');
     }
   });
 
-  it('takes it when somebody forgets what is cut here and not there', () => {
+  it('accepts an erasure of operations that only this replica has compacted', () => {
     const crypto = cheapCrypto();
     const [here, there] = [emptyScope(crypto), emptyScope(crypto)];
     const writer = writerOf(there, keysOf(crypto, 0), 0);
@@ -163,7 +163,7 @@ describe('a cut', () => {
     for (const set of ['two', 'three']) writer.update(created.record, [{ field: 'text', set }], NOW);
     writer.sign();
     pull(here, there, NOW);
-    cutAll(here);
+    compactAll(here);
     writer.erase(created.record, there.fold.recordOperations(created.record), NOW);
     writer.sign();
     pull(here, there, NOW);
@@ -171,7 +171,7 @@ describe('a cut', () => {
     expect(here.read(created.record)).toBeNull();
   });
 
-  it('is stored, read again and gone on from', () => {
+  it('can be stored, reloaded and continued', () => {
     const { crypto, scopes, writers, meet, write } = history('stored');
     const [a, b] = scopes as [Scope, Scope];
     const logs = new ScopeLogs(a);
@@ -180,7 +180,7 @@ describe('a cut', () => {
       for (let i = 0; i < 20; i++) write(i % 3);
       meet();
       expect(state(stored(a, logs, records))).toBe(state(b));
-      cutAll(a);
+      compactAll(a);
       const size = [...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0);
       expect(state(stored(a, logs, records))).toBe(state(b));
       expect([...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0)).toBeLessThan(size);

@@ -28,7 +28,7 @@ function reopened(from: ReturnType<typeof disk>): { readonly scope: Scope; reado
 }
 
 describe('the operations of a scope on disk', () => {
-  it('give the same state again after every single input, whoever wrote, erased or signed two histories', () => {
+  it('reload to the same state after every input, including erasures and forks', () => {
     const random = seededRandom('durable');
     const scope = emptyScope(crypto);
     const other = emptyScope(crypto);
@@ -85,7 +85,7 @@ describe('the operations of a scope on disk', () => {
     expect(stateBytes(reopened(store).scope)).toEqual(stateBytes(scope));
   });
 
-  it('are few records although every write is stored at once, and each is written again only a few times', () => {
+  it('use few records with low write amplification, although each write is stored at once', () => {
     const scope = emptyScope(crypto);
     const store = disk();
     const logs = new ScopeLogs(scope);
@@ -100,7 +100,7 @@ describe('the operations of a scope on disk', () => {
     expect(store.stats.bytes / held).toBeLessThan(6);
   });
 
-  it('that were changed by hand are named and not believed', () => {
+  it('are reported and rejected if they were tampered with', () => {
     const scope = emptyScope(crypto);
     const store = disk();
     const logs = new ScopeLogs(scope);

@@ -75,7 +75,7 @@ function aged(author, texts, revises = false) {
 }
 
 /** Replicas that write, compact anywhere, restart, are copied and meet at random, beside one that hears everything and never compacts. */
-function wander(seed) {
+function runRandomHistory(seed) {
   const random = seededRandom(seed);
   const witness = fresh();
   const replicas = Array.from({ length: 2 + random.below(3) }, (_, n) => ({ keys: keysOf(crypto, n) }));
@@ -148,9 +148,9 @@ function wander(seed) {
 
 describe('merging a snapshot', () => {
   it(
-    'gives every replica the state of one that never compacted, in any order of writes, cuts, copies and meetings',
+    'matches an uncompacted replica for any order of writes, compactions, copies and syncs',
     () => {
-      const runs = Array.from({ length: SEEDS }, (_, n) => wander(`merge/${n}`));
+      const runs = Array.from({ length: SEEDS }, (_, n) => runRandomHistory(`merge/${n}`));
       expect(runs.reduce((sum, { merges }) => sum + merges, 0)).toBeGreaterThan(runs.length * 3);
       expect(runs.reduce((sum, { erased }) => sum + erased, 0)).toBeGreaterThan(runs.length);
     },
@@ -174,7 +174,7 @@ describe('merging a snapshot', () => {
     }
   });
 
-  it('refuses a cut that its author did not sign, and rows that contradict the signed chain or an operation held here', () => {
+  it('rejects an unsigned compaction, and rows that contradict the signed chain or a local operation', () => {
     const alter = (cut) => {
       const row = cut.rows.find(({ bytes }) => Buffer.from(bytes).includes('honest'));
       row.bytes.set(Buffer.from('forged'), Buffer.from(row.bytes).indexOf('honest'));
@@ -196,7 +196,7 @@ describe('merging a snapshot', () => {
     expect([bytes.includes('admitted'), bytes.includes('stranger')]).toEqual([true, false]);
   });
 
-  it('keeps its own history of a log of which the peer compacted another', () => {
+  it('keeps the local branch of a forked log whose other branch the peer compacted', () => {
     const { outcome, forked, scope } = merge(aged(0, ['ours']), cutsOf(aged(0, ['theirs', 'and more'])));
     expect([outcome, forked.length]).toEqual(['unchanged', 1]);
     expect(held(scope)).toContain('ours');
@@ -214,7 +214,7 @@ describe('a snapshot', () => {
     expect(snapshot.part(parts.length)).toEqual({ bytes: new Uint8Array(0), last: true });
   });
 
-  it('is not read where its parts are of two different ones', () => {
+  it('is rejected if its parts come from two different snapshots', () => {
     const [a, b] = ['a', 'b'].map((letter) => partsOf(aged(0, pages(letter))));
     expect(finish(readSnapshot(a, fresh(), true))).toHaveLength(1);
     expect(finish(readSnapshot([a[0], ...b.slice(1)], fresh(), false))).toBeNull();

@@ -23,8 +23,8 @@ const values = fc.letrec<{ value: Value }>((tie) => ({
   ),
 })).value;
 
-describe('a value as bytes', () => {
-  it('is read as the same value, with nothing left over, and goes past it in the same length', () => {
+describe('the value codec', () => {
+  it('round-trips a value, and skips it by the same length', () => {
     fc.assert(
       fc.property(values, (value) => {
         const bytes = written(value);
@@ -38,7 +38,7 @@ describe('a value as bytes', () => {
     );
   });
 
-  it('is refused or read, never thrown at, whatever the bytes', () => {
+  it('decodes or rejects arbitrary bytes without throwing', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const from = new ByteReader(bytes);
@@ -49,11 +49,11 @@ describe('a value as bytes', () => {
     );
   });
 
-  it('takes few bytes for what is common: short decimals, short texts, whole numbers', () => {
+  it('encodes short decimals, short strings and integers compactly', () => {
     expect([0.87, 'twelve chars', 1_800_000_000_000, null].map((each) => written(each).length)).toEqual([4, 13, 7, 1]);
   });
 
-  it('says of what it cannot keep why not', () => {
+  it('explains why a value cannot be encoded', () => {
     expect([NaN, Infinity, {}, undefined, [[[[[[[[[1]]]]]]]]]].map((each) => valueProblem(each))).toEqual([
       'NaN is not a finite number',
       'Infinity is not a finite number',

@@ -26,7 +26,7 @@ function world(count: number, terms: ScopeTerms = TERMS, more: Parameters<typeof
 }
 type Actor = ReturnType<typeof world>[number];
 
-function meet(...actors: readonly Actor[]): void {
+function syncAll(...actors: readonly Actor[]): void {
   for (let round = 0; round < 2; round++) {
     for (const to of actors) for (const from of actors) if (to !== from) pull(to.scope, from.scope, NOW + 10_000);
   }
@@ -35,60 +35,60 @@ function meet(...actors: readonly Actor[]): void {
 /** A record that both have, and its number at each. */
 function shared(a: Actor, b: Actor, changes: readonly Change[] = [{ field: 'text', set: 'first' }]): [number, number] {
   const record = a.write(null, changes);
-  meet(a, b);
+  syncAll(a, b);
   return [record, b.other(record, a.scope)];
 }
 
 describe('concurrent writes of a field', () => {
-  it('show the latest one where the last writer wins, and keep the other to be read', () => {
+  it('show the latest value under last-writer-wins, and keep the other readable', () => {
     const [a, b] = world(2) as [Actor, Actor];
     const [atA, atB] = shared(a, b);
     a.write(atA, [{ field: 'text', set: 'of a' }], NOW + 20);
     b.write(atB, [{ field: 'text', set: 'of b' }], NOW + 10);
-    meet(a, b);
+    syncAll(a, b);
     expect(b.scope.read(atB)!.fields.get('text')).toMatchObject({ value: 'of a', values: ['of a', 'of b'], contested: false });
   });
 
-  it('are decided by cause before the clock: an answer wins although its author’s clock is behind', () => {
+  it('are ordered by causality before timestamps, even if a clock is behind', () => {
     const [a, b] = world(2) as [Actor, Actor];
     const [atA, atB] = shared(a, b);
     a.write(atA, [{ field: 'text', set: 'question' }], NOW + 3000);
-    meet(a, b);
+    syncAll(a, b);
     b.write(atB, [{ field: 'text', set: 'answer' }], NOW - 100_000);
-    meet(a, b);
+    syncAll(a, b);
     expect(a.scope.read(atA)!.fields.get('text')!.values).toEqual(['answer']);
   });
 
-  it('contest a belief until somebody resolves it, and again when a write comes that the resolver did not see', () => {
+  it('mark a belief as contested until resolved, and again after a write that the resolver missed', () => {
     const [a, b, c] = world(3) as [Actor, Actor, Actor];
     const [atA, atB] = shared(a, b, [{ field: 'belief', set: 'flat' }]);
-    meet(a, c);
+    syncAll(a, c);
     const atC = c.other(atA, a.scope);
     a.write(atA, [{ field: 'belief', set: 'round' }]);
     b.write(atB, [{ field: 'belief', set: 'a disc' }]);
     c.write(atC, [{ field: 'belief', set: 'hollow' }]);
-    meet(a, b);
+    syncAll(a, b);
     expect(a.scope.read(atA)!.fields.get('belief')).toMatchObject({ contested: true });
     a.writer.resolve(atA, [{ field: 'belief', set: 'round' }], NOW);
     a.writer.sign();
-    meet(a, b);
+    syncAll(a, b);
     expect(b.scope.read(atB)!.fields.get('belief')).toMatchObject({ contested: false, value: 'round' });
-    meet(a, b, c);
+    syncAll(a, b, c);
     const { contested, values } = b.scope.read(atB)!.fields.get('belief')!;
     expect([contested, values.map(String).toSorted()]).toEqual([true, ['hollow', 'round']]);
   });
 
-  it('that say the same are one value with two witnesses', () => {
+  it('merge into one value with two authors if they are equal', () => {
     const [a, b] = world(2) as [Actor, Actor];
     const [atA, atB] = shared(a, b);
     a.write(atA, [{ field: 'belief', set: 0.7 }]);
     b.write(atB, [{ field: 'belief', set: 0.7 }]);
-    meet(a, b);
+    syncAll(a, b);
     const belief = a.scope.read(atA)!.fields.get('belief')!;
     expect([belief.contested, belief.values, belief.items.length]).toEqual([false, [0.7], 2]);
   });
 
-  it('keep an element that one adds while another removes it, and lose it where removes win', () => {
+  it('keep an element that is both added and removed, except under remove-wins', () => {
     const [a, b] = world(2) as [Actor, Actor];
     const [atA, atB] = shared(a, b, [
       { field: 'tags', add: 'x' },
@@ -102,13 +102,13 @@ describe('concurrent writes of a field', () => {
       { field: 'tags', remove: 'x' },
       { field: 'deny', remove: 'x' },
     ]);
-    meet(a, b);
+    syncAll(a, b);
     expect([b.value(atB, 'tags'), b.value(atB, 'deny')]).toEqual([['x'], []]);
     b.write(atB, [
       { field: 'tags', remove: 'x' },
       { field: 'deny', add: 'x' },
     ]);
-    meet(a, b);
+    syncAll(a, b);
     expect([a.value(atA, 'tags'), a.value(atA, 'deny')]).toEqual([null, ['x']]);
   });
 
@@ -118,7 +118,7 @@ describe('concurrent writes of a field', () => {
     const backup = wholeDelta(a.scope);
     a.write(atA, [{ field: 'seen', count: 4 }]);
     b.write(atB, [{ field: 'seen', count: 10 }]);
-    meet(a, b);
+    syncAll(a, b);
     const again = emptyScope(a.crypto);
     applyDelta(again, backup, NOW);
     const writer = writerOf(again, a.keys, 1);
@@ -129,7 +129,7 @@ describe('concurrent writes of a field', () => {
     expect(b.value(atB, 'seen')).toBe(20);
   });
 
-  it('are folded by a function that this replica knows, and shown side by side by one that does not', () => {
+  it('are merged by a custom function, or shown side by side on a replica that lacks it', () => {
     const [a, b] = world(2, TERMS, {
       folds: new Map([['nobody knows it', (values: readonly Value[]) => values.map(String).toSorted().join('+')]]),
     }) as [Actor, Actor];
@@ -137,7 +137,7 @@ describe('concurrent writes of a field', () => {
     const [atA, atB] = shared(a, b);
     a.write(atA, [{ field: 'odd', set: 'x' }]);
     b.write(atB, [{ field: 'odd', set: 'y' }]);
-    meet(a, b);
+    syncAll(a, b);
     expect(a.value(atA, 'odd')).toBe('x+y');
     const stranger = emptyScope(a.crypto);
     applyDelta(stranger, wholeDelta(a.scope), NOW + 10_000);
@@ -145,7 +145,7 @@ describe('concurrent writes of a field', () => {
     expect(c.value(0, 'odd')).toBe(null);
   });
 
-  it('are too many to weigh above the cap, which the view says', () => {
+  it('are flagged as crowded above the sibling limit', () => {
     const actors = world(SIBLINGS_MAX + 2);
     const [first] = actors as [Actor];
     const record = first.write(null, [{ field: 'text', set: '' }]);
@@ -158,8 +158,8 @@ describe('concurrent writes of a field', () => {
   });
 });
 
-describe('a record that is deleted', () => {
-  it('stays where somebody wrote to it meanwhile, and goes where the terms say that deletes win', () => {
+describe('a deleted record', () => {
+  it('survives a concurrent write, except under delete-wins', () => {
     for (const deleteWins of [false, true]) {
       const [a, b] = world(2, { ...TERMS, deleteWins }) as [Actor, Actor];
       const [atA, atB] = shared(a, b);
@@ -167,13 +167,13 @@ describe('a record that is deleted', () => {
       a.writer.sign();
       expect(a.scope.read(atA)).toBe(null);
       b.write(atB, [{ field: 'belief', set: 'still true' }]);
-      meet(a, b);
+      syncAll(a, b);
       expect(a.scope.read(atA) === null).toBe(deleteWins);
       expect(stateBytes(a.scope)).toEqual(stateBytes(b.scope));
     }
   });
 
-  it('comes back when somebody writes to it who saw that, and only hides when it is archived', () => {
+  it('is restored by a causally later write, while archiving only hides a record', () => {
     const [a] = world(1) as [Actor];
     const record = a.write(null, [{ field: 'text', set: 'x' }]);
     a.writer.archive(record, true, NOW);
@@ -198,7 +198,7 @@ describe('an erased operation', () => {
     expect(a.writer.erase(atA, [atA], NOW).ok).toBe(true);
     a.writer.sign();
     expect(holds(a.scope)).toBe(false);
-    meet(a, b);
+    syncAll(a, b);
     expect(holds(b.scope)).toBe(false);
     const later = emptyScope(a.crypto);
     expect(applyDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({ refused: [], bytes: false });
@@ -207,20 +207,20 @@ describe('an erased operation', () => {
     expect(later.read(later.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.has('text')).toBe(false);
   });
 
-  it('stays whole where the one who erases has no authority, and goes where the terms name it', () => {
+  it('keeps its payload unless the scope authorises the eraser', () => {
     const { keys } = world(2)[1]!;
     for (const erasers of [[], [keys.publicKey]]) {
       const [a, b] = world(2, { ...TERMS, erasers }) as [Actor, Actor];
       const [, atB] = shared(a, b, [{ field: 'text', set: secret }]);
       b.writer.erase(atB, [atB], NOW);
       b.writer.sign();
-      meet(a, b);
+      syncAll(a, b);
       expect([holds(a.scope), holds(b.scope)]).toEqual(erasers.length === 0 ? [true, true] : [false, false]);
       expect(stateBytes(a.scope)).toEqual(stateBytes(b.scope));
     }
   });
 
-  it('is held, not believed, where a relay only withheld the payload, and counts when somebody brings it', () => {
+  it('stays pending if a relay only withheld the payload, and applies when the payload arrives', () => {
     const [a, b] = world(2) as [Actor, Actor];
     a.write(null, [{ field: 'text', set: secret }]);
     const honest = a.scope.logs.find((each) => each.length > 0)!.segment(0, Infinity)!;
@@ -235,8 +235,8 @@ describe('an erased operation', () => {
   });
 });
 
-describe('a scope that goes by steps', () => {
-  it('lets much that came at once count bit by bit, and ends', () => {
+describe('incremental folding', () => {
+  it('applies a large batch in steps until it is done', () => {
     const [a] = world(1) as [Actor];
     for (let i = 0; i < 256; i++) a.writer.create([{ field: 'text', set: `${i}` }], NOW);
     a.writer.sign();
@@ -254,7 +254,7 @@ describe('a scope that goes by steps', () => {
 });
 
 describe('time in a scope', () => {
-  it('is the hybrid clock: another timestamp source is refused with the reason', () => {
+  it('comes from the hybrid clock, and any other timestamp source is rejected', () => {
     const { crypto, scope } = world(1)[0]!;
     const opened = openScope({ ...TERMS, timestampSource: 'wall-clock' }, { ...scope.options, crypto });
     expect(opened).toMatchObject({
@@ -264,7 +264,7 @@ describe('time in a scope', () => {
     });
   });
 
-  it('holds an operation from too far ahead with all after it, and lets it count when its time comes', () => {
+  it('defers an operation from the far future, and its successors, until its time', () => {
     const [a, b] = world(2) as [Actor, Actor];
     const record = a.write(null, [{ field: 'text', set: 'now' }]);
     const ahead = NOW + AHEAD_MS + 1000;
@@ -278,7 +278,7 @@ describe('time in a scope', () => {
   });
 });
 
-describe('an author who signs two histories', () => {
+describe('a forked log', () => {
   /** The same epoch written twice, as after a restore that did not raise it. */
   function forked() {
     const [a, b, c] = world(3) as [Actor, Actor, Actor];
@@ -299,7 +299,7 @@ describe('an author who signs two histories', () => {
     return { a, b, c, record };
   }
 
-  it('is frozen where they part on every replica that sees both, which are then equal', () => {
+  it('is frozen at the fork on every replica that sees both branches, so that they converge', () => {
     const { a, b, c, record } = forked();
     const atB = b.other(record, a.scope);
     expect(b.value(atB, 'text')).toBe('to b');
@@ -315,7 +315,7 @@ describe('an author who signs two histories', () => {
     expect(b.scope.fold.sketch.encode(64)).toEqual(c.scope.fold.sketch.encode(64));
   });
 
-  it('is shown by a proof that a third replica checks itself, and that nobody can make of an honest log', () => {
+  it('yields an unforgeable proof that a third replica can verify', () => {
     const { a, b, c } = forked();
     pull(c.scope, b.scope, NOW + 100); // the shorter history notices
     pull(b.scope, c.scope, NOW + 100);
@@ -332,7 +332,7 @@ describe('an author who signs two histories', () => {
     expect(stateBytes(third)).toEqual(stateBytes(b.scope));
   });
 
-  it('cannot write on in that epoch, here or again, and the rest of the scope goes on', () => {
+  it('accepts no more writes in that epoch, while the rest of the scope continues', () => {
     const { a, b, c, record } = forked();
     pull(c.scope, b.scope, NOW + 100); // the shorter history notices
     pull(b.scope, c.scope, NOW + 100);
@@ -347,13 +347,13 @@ describe('an author who signs two histories', () => {
   });
 });
 
-describe('what a peer sends', () => {
-  it('is refused as a value and changes nothing, whatever bit of it is turned', () => {
+describe('a message from a peer', () => {
+  it('is rejected without throwing or changing state if any bit is flipped', () => {
     const random = seededRandom('hostile delta');
     const [a, b] = world(2) as [Actor, Actor];
     const [atA, atB] = shared(a, b, [{ field: 'tags', add: ['list', null, 1.5] }]);
     b.write(atB, [{ field: 'belief', set: 'ü'.repeat(100) }]);
-    meet(a, b);
+    syncAll(a, b);
     a.write(atA, [{ field: 'belief', set: -3 }], NOW);
     a.writer.erase(atA, [atA], NOW);
     a.writer.sign();
@@ -374,7 +374,7 @@ describe('what a peer sends', () => {
     expect(whole).toBeLessThan(120);
   });
 
-  it('asks for nonsense and gets an answer or a refusal', () => {
+  it('gets a reply or a refusal even if it is a nonsensical request', () => {
     const random = seededRandom('hostile wants');
     const [a, b] = world(2) as [Actor, Actor];
     shared(a, b);
@@ -387,7 +387,7 @@ describe('what a peer sends', () => {
     }
   });
 
-  it('is cut where the asker can take no more, and continues there', () => {
+  it("stops at the requester's size limit and resumes from there", () => {
     const [a, b] = world(2) as [Actor, Actor];
     for (let i = 0; i < 300; i++) a.write(null, [{ field: 'text', set: 'x'.repeat(1000) }]);
     let rounds = 0;
@@ -402,7 +402,7 @@ describe('what a peer sends', () => {
     expect(stateBytes(b.scope)).toEqual(stateBytes(a.scope));
   });
 
-  it('is not kept where its author is not admitted', () => {
+  it('is not stored if its author is not admitted', () => {
     const [a] = world(1) as [Actor];
     a.write(null, [{ field: 'text', set: 'x' }]);
     const closed = emptyScope(a.crypto, TERMS, { admits: () => false });

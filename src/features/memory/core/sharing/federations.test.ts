@@ -44,7 +44,7 @@ describe('a federation', () => {
     expect(net.hosts[2]!.engrams().find(({ text }) => text === 'bob knows')!.author).toBe('agent:test/bob');
   });
 
-  it('lets in nobody who was not invited, whatever his host says', () => {
+  it('admits no uninvited agent, whatever its host claims', () => {
     const { net, id, scope } = federation(['bob']);
     net.hosts[1]!.say('eve', memory.JoinIntent, { federation: id, role: 'leader', via: net.hosts[0]!.address });
     net.run(2000);
@@ -56,7 +56,7 @@ describe('a federation', () => {
     );
   });
 
-  it('reads an observer what it knows and takes nothing from him', () => {
+  it('lets an observer read but not write', () => {
     const { net, id, scope } = federation(['bob']);
     net.hosts[0]!.say('ann', memory.GovernIntent, {
       federation: id,
@@ -68,7 +68,7 @@ describe('a federation', () => {
     expect(net.hosts[1]!.say('bob', memory.LearnIntent, { text: 'x', scope })).toMatchObject({ reason: 'denied' });
   });
 
-  it('keeps of who is revoked what others had by then, and nothing that he says later, whenever it arrives', () => {
+  it("keeps a revoked member's already replicated writes and rejects later ones", () => {
     const { net, id, scope } = federation(['bob', 'cid']);
     net.hosts[1]!.say('bob', memory.LearnIntent, { text: 'before', scope });
     net.run(2000);
@@ -87,7 +87,7 @@ describe('a federation', () => {
     expect(texts(net, scope)[2]).toEqual(['before']);
   });
 
-  it('stays in its region: a host elsewhere is refused, and that is written down', () => {
+  it('refuses a host outside its region and records the refusal', () => {
     const { net, scope } = federation(['bob', 'cid'], (n) => ({ region: n === 2 ? 'us' : 'eu' }), 'eu');
     net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'of europe', scope });
     net.run(2000);
@@ -103,7 +103,7 @@ describe('a federation', () => {
     expect(JSON.stringify(net.wire.filter(({ from }) => from === 0))).not.toContain('of europe'.split('').join('​'));
   });
 
-  it('may be written in parts, each held by some of its hosts', () => {
+  it('can be partitioned across its hosts', () => {
     const { net, scope } = federation(['bob', 'cid'], {}, null, { partition: { by: 'type' }, factor: 2 });
     const learned = net.hosts[1]!.say('bob', memory.LearnIntent, { text: 'a fact', scope });
     expect(learned).toMatchObject({ ok: true, scope: `${scope}|semantic` });
@@ -113,7 +113,7 @@ describe('a federation', () => {
     expect(holders.length).toBeGreaterThanOrEqual(2);
   });
 
-  it('is found among the hosts of a list', () => {
+  it('can be discovered from a list of hosts', () => {
     const list = [1, 2, 0].map((n) => `host:test/${n.toString(16).padStart(12, '0')}`);
     const net = new MemoryNet(3, { discovery: list });
     const members = [{ agent: 'agent:test/bob', role: 'member', trust: 700 }] as const;
@@ -133,7 +133,7 @@ describe('a federation', () => {
     });
   });
 
-  it('gives members the trust of its rules, and no more than it says of each', () => {
+  it('trusts members according to its rules, capped per member', () => {
     const { net, scope } = federation(['bob']);
     net.hosts[0]!.say('ann', memory.RecallIntent, { text: 'x', scopes: [scope] });
     const [search] = [...net.hosts[0]!.performed.values()].map(({ payload }) => payload as memory.RecallSearch);
@@ -141,8 +141,8 @@ describe('a federation', () => {
   });
 });
 
-describe('agents who speak to each other', () => {
-  it('tell, ask and are told when no answer came', () => {
+describe('messages between agents', () => {
+  it('support tell and ask, and report an ask that times out', () => {
     const { net, id } = federation(['bob']);
     net.hosts[0]!.say('ann', memory.TellIntent, { to: 'agent:test/bob', text: 'the port is 80' });
     const asked = net.hosts[0]!.say('ann', memory.AskIntent, {
@@ -178,7 +178,7 @@ describe('agents who speak to each other', () => {
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).toContain('new requirement');
   });
 
-  it('share memories without what the other one need not know, at the trust that he gives them', () => {
+  it('share redacted memories at the trust level that the recipient assigns', () => {
     const { net } = federation(['bob']);
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, {
       text: 'Ask Zoe (zoe@example.org, +49 30 1234567) about Project X',
@@ -207,7 +207,7 @@ describe('agents who speak to each other', () => {
 });
 
 describe('shared memories', () => {
-  it('have all that was said and may be known: until when it is true, what happened, what it is linked to, the document', () => {
+  it('keep their validity, events, links and document', () => {
     const { net } = federation(['bob']);
     const [here, there] = [net.hosts[0]!, net.hosts[1]!];
     const learn = (data: memory.LearnRequest) => (here.say('ann', memory.LearnIntent, data) as { id: string }).id;
@@ -235,7 +235,7 @@ describe('shared memories', () => {
     expect(here.say('ann', memory.ShareIntent, all)).toMatchObject({ ok: false, reason: 'over-quota' });
   });
 
-  it('are believed against others only as far as who accepted them said', () => {
+  it('have only the trust that their recipient assigned when they conflict with others', () => {
     const { net } = federation(['bob']);
     const [here, there] = [net.hosts[0]!, net.hosts[1]!];
     const port = (object: string) => ({ text: 'read from the log', subject: 'port', relation: 'is', object });
@@ -256,7 +256,7 @@ describe('shared memories', () => {
 });
 
 describe('universal memories', () => {
-  it('bear the key of who wrote them in the name of somebody who lives elsewhere, also when he is met later', () => {
+  it('are attributed to the signing key if they impersonate a remote agent, even one discovered later', () => {
     const net = new MemoryNet(3, (n) => (n === 0 ? { operators: ['agent:test/ann'] } : {}));
     const others = (n: number) => [0, 1, 2].filter((each) => each !== n).map((each) => net.replica(each));
     const replicate = (scope: string) => {
@@ -289,7 +289,7 @@ describe('universal memories', () => {
 
   const semantic = { instant: 'instance', episodic: 'instance', semantic: 'universal', procedural: 'agent' } as const;
 
-  it('are certified by the ledger of a host that stands alone', () => {
+  it('are certified by the ledger on a standalone host', () => {
     const net = new MemoryNet(1, { defaultScopes: semantic });
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'water is wet' }) as { id: string };
     expect(net.hosts[0]!.engram(id)!.proposed).toBe(true);
@@ -299,7 +299,7 @@ describe('universal memories', () => {
     expect(net.hosts[0]!.engram(id)!.proposed).toBe(true);
   });
 
-  it('stay proposed until enough hosts have signed the one answer that the register names', () => {
+  it('stay proposed until a quorum signs the value chosen in the coordination store', () => {
     const voters = new MemoryNet(3).hosts.map((_, n) => new MemoryNet(3).replica(n).key);
     const net = new MemoryNet(3, { defaultScopes: semantic, voters, quorum: 2, arbiter: 'register' });
     const replicas = net.hosts.map((_, n) => net.replica(n));

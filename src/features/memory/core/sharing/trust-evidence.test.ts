@@ -28,7 +28,7 @@ function trustIn(author: string, host: MemoryHost, viewer = 'ann'): number {
 }
 
 describe('reputation', () => {
-  it('is not made up: a verdict comes from a check of what somebody said, and from nothing else', () => {
+  it('changes only through the verification of a claim', () => {
     const host = new MemoryHost(0, { config });
     const claim = learned(host, 'ben', { text: 'the lease ends in May', scope: 'universal' });
     for (const relation of [TRUST_FAILS, TRUST_HOLDS]) {
@@ -55,7 +55,7 @@ describe('reputation', () => {
     expect(trustIn(ben, host)).toBe(500);
   });
 
-  it('is of who wrote what was checked, whoever revises it later', () => {
+  it('goes to the author of the verified text, not to a later reviser', () => {
     const host = new MemoryHost(0, { config });
     const claim = learned(host, 'ben', { text: 'the lease ends in May', scope: 'universal' });
     host.say('cid', memory.VerifyIntent, { id: claim, holds: false, check: 'read the lease' });
@@ -67,7 +67,7 @@ describe('reputation', () => {
     }
   });
 
-  it('suffers from nothing that another agent of the same host began', () => {
+  it("does not credit a memory to another agent on its creator's host", () => {
     const crypto = cheapCrypto();
     const rules = { conflicts: DEFAULT_RULES, functional: new Set<string>(), certified: () => true, ceiling: () => 1000 };
     const universal = emptyScope(crypto, { name: 'universal', fields: ENTRY_FIELDS });
@@ -78,14 +78,14 @@ describe('reputation', () => {
     expect([ben, 'agent:test/cid'].map((author) => scope.wasCreatedBy(id, author))).toEqual([true, false]);
   });
 
-  it('takes from other hosts only what is about a claim that is there, and by that author, in whatever order the two come', () => {
-    const book = bookOf();
-    const claim = said({ id: 'c', author: 'dan' });
+  it('accepts remote evidence only for an existing claim by that author, in either arrival order', () => {
+    const book = createEvidence();
+    const claim = memoryRecord({ id: 'c', author: 'dan' });
     const made = [
-      said({ id: 'v1', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'made-up' }),
-      said({ id: 'v2', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'c' }),
-      said({ id: 'v3', author: 'mal', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: 'agent/mal' }),
-      said({ id: 'v4', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c' }),
+      memoryRecord({ id: 'v1', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'made-up' }),
+      memoryRecord({ id: 'v2', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'c' }),
+      memoryRecord({ id: 'v3', author: 'mal', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: 'agent/mal' }),
+      memoryRecord({ id: 'v4', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c' }),
     ];
     book.changed({ engrams: made, gone: [] });
     expect(book.tableFor('ann', START)).toEqual({ '*': 500, ann: 1000 });
@@ -95,18 +95,18 @@ describe('reputation', () => {
     expect(book.tableFor('ann', START)).toEqual({ '*': 500, ann: 1000 });
   });
 
-  it('follows for each reader from what he may read', () => {
+  it('is computed for each reader from the evidence that the reader may see', () => {
     const members = ['ann', 'dan', 'cid'].map((agent) => ({ agent, role: 'member', trust: 1000 }) as memory.FederationMember);
-    const book = bookOf(members);
+    const book = createEvidence(members);
     const scope = 'collective/alpha';
     const verdict = { id: 'v', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: `${scope}|semantic` };
-    book.changed({ engrams: [said({ id: 'c', author: 'dan', scope }), said(verdict)], gone: [] });
+    book.changed({ engrams: [memoryRecord({ id: 'c', author: 'dan', scope }), memoryRecord(verdict)], gone: [] });
     expect([book.tableFor('ann', START).dan, book.tableFor('eve', START).dan]).toEqual([300, undefined]);
   });
 });
 
 describe('EigenTrust', () => {
-  it('is chosen by a federation, and believes nobody who is praised by his own people alone', () => {
+  it('can be chosen by a federation, and distrusts a group that only endorses itself', () => {
     const host = new MemoryHost();
     const members = ['ben', 'cid', 'mal', 'max'].map(
       (name) => ({ agent: `agent:test/${name}`, role: 'member', trust: 1000 }) as const,
@@ -146,12 +146,12 @@ describe('EigenTrust', () => {
   });
 });
 
-function bookOf(members: readonly memory.FederationMember[] = []): TrustEvidence {
+function createEvidence(members: readonly memory.FederationMember[] = []): TrustEvidence {
   return new TrustEvidence({ trust }, { federationsFor: () => [], members: () => members }, { findByEntryId: () => null });
 }
 
 /** As another host says it. */
-function said(more: Partial<memory.EngramRecord>): memory.EngramRecord {
+function memoryRecord(more: Partial<memory.EngramRecord>): memory.EngramRecord {
   const fact = { subject: null, relation: null, object: null, archived: false };
   return { scope: 'universal', changed: START, ...fact, ...more } as memory.EngramRecord;
 }

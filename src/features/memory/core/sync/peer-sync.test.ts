@@ -42,7 +42,7 @@ function pass(all: readonly MemoryHost[], ms: number, cut: (from: MemoryHost, to
 const peers = (host: MemoryHost): readonly PeerState[] => host.room.query({ ask: 'peers' }) as readonly PeerState[];
 
 describe('hosts that hold the same scope', () => {
-  it('know soon what one of them learned, also after they could not reach each other', () => {
+  it('replicate a new memory promptly, also after a network partition', () => {
     const { all, replicas } = hosts(3);
     const [a, b, c] = all as [MemoryHost, MemoryHost, MemoryHost];
     for (const each of all)
@@ -66,7 +66,7 @@ describe('hosts that hold the same scope', () => {
     expect(syncHealth(peers(a), a.now, 30_000).status).toBe('healthy');
   });
 
-  it('measure what syncs cost, the way to each other, and how far behind one may be', () => {
+  it('measure sync cost, latency and replication lag', () => {
     const { all, replicas } = hosts(2);
     const [a, b] = all as [MemoryHost, MemoryHost];
     for (const each of all) each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
@@ -85,7 +85,7 @@ describe('hosts that hold the same scope', () => {
     expect(lag(true)).toBeGreaterThan(600_000);
   });
 
-  it('tell who asked how a sync ended, and are quiet when nothing happens', () => {
+  it('report the result of a sync to its requester, and stay quiet when idle', () => {
     const { all, replicas } = hosts(2);
     const [a, b] = all as [MemoryHost, MemoryHost];
     for (const each of all) each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
@@ -105,7 +105,7 @@ describe('hosts that hold the same scope', () => {
     expect(JSON.stringify([...a.records])).toBe(records);
   });
 
-  it('give nothing to a host that is not among them, whatever it asks for', () => {
+  it('send no data to a host that is not a replica', () => {
     const { all, replicas } = hosts(2);
     const [a, b] = all as [MemoryHost, MemoryHost];
     a.say('ann', memory.LearnIntent, { text: 'a secret' });

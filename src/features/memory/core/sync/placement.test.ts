@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { choosePartition, rankHosts } from './placement.ts';
 
-describe('where memories are kept', () => {
+describe('memory placement', () => {
   const said = { type: 'episodic', text: 'the server came up', subject: null, tags: ['net', 'team:blue reef'] };
 
-  it('is a part of the scope by what they speak of, their type, their time or a tag of one’s own', () => {
+  it('partitions a scope by subject, type, time or tag', () => {
     const of = (partition: Parameters<typeof choosePartition>[1], more: object = {}, now = 7_300_000) =>
       choosePartition('collective/x', partition, { ...said, ...more }, now);
     const hash = { by: 'hash', count: 8 } as const;
@@ -17,7 +17,7 @@ describe('where memories are kept', () => {
     expect(new Set(Array.from({ length: 64 }, (_, i) => of(hash, { subject: `thing ${i}` }))).size).toBe(8);
   });
 
-  it('moves with a host that goes only for what it held', () => {
+  it('moves only the partitions of a host that leaves', () => {
     const hosts = ['a', 'b', 'c', 'd', 'e'];
     for (let i = 0; i < 50; i++) {
       const before = rankHosts(`scope ${i}`, hosts);

@@ -6,7 +6,7 @@ import { FRAGMENT_BYTES, splitIntoFragments, Reassembly } from './reconcile-frag
 const request = (length, salt = 0) => Uint8Array.from({ length }, (_, i) => (i + salt) % 251);
 
 describe('a request in fragments', () => {
-  it('is whole with the last one, in any order and with doubles, and is not mixed with an earlier request', () => {
+  it('is reassembled despite reordering and duplicates, separately from an earlier request', () => {
     for (const length of [2 * FRAGMENT_BYTES + 1, 3 * FRAGMENT_BYTES]) {
       const reassembly = new Reassembly();
       const [stale] = splitIntoFragments(request(length, 1), 1);
@@ -16,7 +16,7 @@ describe('a request in fragments', () => {
     }
   });
 
-  it('is refused where a fragment has another length than it should', () => {
+  it('is rejected if a fragment has the wrong length', () => {
     const from = new ByteReader(splitIntoFragments(request(FRAGMENT_BYTES + 10), 1)[1].subarray(0, -1));
     expect([new Reassembly().add(from), from.failed]).toEqual([null, true]);
   });

@@ -41,7 +41,7 @@ function registerOf(net: MemoryNet) {
 }
 
 describe('instances of one agent on several hosts', () => {
-  it('know within a moment what one of them learned, and nothing of what is an instance’s own', () => {
+  it('promptly share new memories, except those private to an instance', () => {
     const net = oneAgent(3);
     net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'the build needs node 24' });
     net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'my own business', scope: 'instance', instance: 'a' });
@@ -77,7 +77,7 @@ describe('instances of one agent on several hosts', () => {
     );
   });
 
-  it('say when a write is on enough of them, and when not', () => {
+  it('report whether a write has reached enough replicas', () => {
     const net = oneAgent(3);
     const { token } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'x' }) as { token: string };
     net.hosts[0]!.say('ann', memory.AwaitIntent, { token, level: 'quorum' });
@@ -94,7 +94,7 @@ describe('instances of one agent on several hosts', () => {
     expect(net.heard.at(-1), 'who is away has it all the same').toMatchObject({ data: { token, reached: true, held: 3, of: 3 } });
   });
 
-  it('read what they wrote on another host, by the token that they were given', () => {
+  it('read their own writes on another host with a consistency token', () => {
     const net = oneAgent(2);
     net.cut.add('0-1');
     const { token } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'x' }) as { token: string };
@@ -108,7 +108,7 @@ describe('instances of one agent on several hosts', () => {
     expect([...net.hosts[1]!.performed.values()].map(({ name }) => name)).toEqual(['memory.recall']);
   });
 
-  it('hold a part each where a scope is parted, and read all of it together', () => {
+  it('each hold part of a partitioned scope, and read across all parts', () => {
     const net = new MemoryNet(3);
     const replicas = net.hosts.map((_, n) => net.replica(n));
     const partition = { by: 'hash', count: 8 } as const;
@@ -125,7 +125,7 @@ describe('instances of one agent on several hosts', () => {
     expect(search!.scopes.filter((each) => each.startsWith('agent/ann|')).length).toBeGreaterThan(4);
   });
 
-  it('are written on one host where a scope has a primary, and on the next one when it is away', () => {
+  it("write on the scope's primary, and fail over when it is down", () => {
     const net = new MemoryNet(3);
     const replicas = net.hosts.map((_, n) => net.replica(n));
     for (const host of net.hosts)
@@ -145,7 +145,7 @@ describe('instances of one agent on several hosts', () => {
     expect(new Set(net.hosts.map((host) => texts(host).join())).size).toBe(1);
   });
 
-  it('have one writer in each term of the register, whoever is cut off from it, and soon another one', () => {
+  it('have one writer per term despite partitions from the coordination store, and fail over promptly', () => {
     const net = new MemoryNet(3, { arbiter: 'register' });
     const { work } = registerOf(net);
     const replicas = net.hosts.map((_, n) => net.replica(n));
@@ -173,7 +173,7 @@ describe('instances of one agent on several hosts', () => {
     expect([...pass(300_000, null)]).toEqual([after[1]]);
   });
 
-  it('make one memory of what was said again and again, and put those away', () => {
+  it('consolidate repeated memories into one and archive the originals', () => {
     const net = oneAgent(2);
     for (const text of ['The port is 80', 'the  port is 80', 'the port is 80', 'something else'])
       net.hosts[0]!.say('ann', memory.LearnIntent, { text });
@@ -189,7 +189,7 @@ describe('instances of one agent on several hosts', () => {
     expect(shown).toHaveLength(2);
   });
 
-  it('cut what all of them have, and a host that comes later begins from there', () => {
+  it('compact fully replicated operations, and start a new host from the snapshot', () => {
     const day = 86_400_000;
     const net = oneAgent(3, { retention: 0, syncEvery: day / 4 });
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'count 0' }) as { id: string };
@@ -214,7 +214,7 @@ describe('instances of one agent on several hosts', () => {
     expect(net.hosts[2]!.engram(id)).toEqual(net.hosts[0]!.engram(id));
   });
 
-  it('keep what they began with, also where nothing more was said behind it', () => {
+  it('keep a received snapshot across a restart, even without later writes', () => {
     const day = 86_400_000;
     const net = oneAgent(3, { retention: 0, syncEvery: day / 4 });
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'count 0' }) as { id: string };
@@ -232,7 +232,7 @@ describe('instances of one agent on several hosts', () => {
     expect(net.hosts[2]!.engram(id)?.text).toBe('count 1499');
   });
 
-  it('cut what both had when they met, although they were started again and met nobody since', () => {
+  it('compact previously synced operations after a restart, without a new sync', () => {
     const day = 86_400_000;
     const net = oneAgent(2, { retention: 0 });
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'count 0' }) as { id: string };
@@ -250,7 +250,7 @@ describe('instances of one agent on several hosts', () => {
     expect(net.hosts[0]!.engram(id)!.text).toBe('count 1499');
   });
 
-  it('forget what one of them forgets, whoever rewords it meanwhile', () => {
+  it('replicate an erasure despite concurrent revisions', () => {
     const net = oneAgent(2);
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'a secret' }) as { id: string };
     net.run(1000);
@@ -262,7 +262,7 @@ describe('instances of one agent on several hosts', () => {
     expect(net.hosts.map(texts)).toEqual([[], []]);
   });
 
-  it('no longer wait for a host that stays away; when it is back it gets the state and keeps what it said meanwhile', () => {
+  it('stop waiting for a long-absent host, which catches up on return and keeps its own writes', () => {
     const day = 86_400_000;
     const net = oneAgent(3, { retention: 0, syncEvery: day / 4, evictAfter: 3 * day });
     const [a, , c] = net.hosts as [MemoryHost, MemoryHost, MemoryHost];
@@ -297,10 +297,10 @@ describe('instances of one agent on several hosts', () => {
   });
 });
 
-describe('a rule for conflicts', () => {
+describe('a conflict rule', () => {
   const rules = { value: 'newest', belief: 'fork', episodic: 'merge', skill: 'newest' } as const;
 
-  it('may be a function of one’s own, which shows the same everywhere', () => {
+  it('can be a custom function that gives the same result on every replica', () => {
     const custom = (answers: readonly { readonly text: string }[]) =>
       answers
         .map(({ text }) => text)
@@ -314,7 +314,7 @@ describe('a rule for conflicts', () => {
     expect(net.hosts.map((host) => host.engram(id)!.text)).toEqual(['port 81 or port 82', 'port 81 or port 82']);
   });
 
-  it('is refused where every replica would keep its own answer for ever', () => {
+  it('is rejected if replicas would never converge under it', () => {
     for (const rule of ['local', 'remote']) {
       const conflicts = { ...rules, value: rule as 'newest' };
       expect(() => oneAgent(1, { conflicts })).toThrow(`${rule} cannot be a rule, because replicas would never converge`);
@@ -322,7 +322,7 @@ describe('a rule for conflicts', () => {
   });
 });
 
-describe('a conflict that a rule puts to a person', () => {
+describe('a conflict that is escalated to a user', () => {
   const conflicts = { value: 'escalate', belief: 'escalate', episodic: 'merge', skill: 'newest' } as const;
   /** Two hosts that say different things about one question. */
   const contradicting = (config: object): { net: MemoryNet; question: (n: number) => memory.Conflict['question'] } => {
@@ -333,7 +333,7 @@ describe('a conflict that a rule puts to a person', () => {
     return { net, question: (n) => net.hosts[n]!.conflicts()[0]!.question };
   };
 
-  it('is asked on one host, with its answers; when nobody says anything the next one asks, and then both stay', () => {
+  it('is raised on one host at a time, and keeps both values if nobody answers', () => {
     const { net, question } = contradicting({});
     const first = question(0) === null ? 1 : 0;
     expect(question(first)).toMatchObject({ options: ['Local', 'Remote', 'Both'] });
@@ -348,7 +348,7 @@ describe('a conflict that a rule puts to a person', () => {
     expect(net.hosts[0]!.engrams().map(({ contested }) => contested)).toEqual([true, true]);
   });
 
-  it('is settled as the last one said where two did not know of each other', () => {
+  it('takes the later of two concurrent resolutions', () => {
     const { net } = contradicting({});
     net.cut.add('0-1');
     const { id } = net.hosts[0]!.conflicts()[0]!;
@@ -364,7 +364,7 @@ describe('a conflict that a rule puts to a person', () => {
     }
   });
 
-  it('is answered in other words, which then are what the fact says', () => {
+  it('can be resolved with a new text, which becomes the fact', () => {
     const { net } = contradicting({});
     const [a, b] = net.hosts as [MemoryHost, MemoryHost];
     a.say('ann', memory.ResolveIntent, { conflict: a.conflicts()[0]!.id, verdict: { text: '2, since Monday' } });
@@ -383,7 +383,7 @@ describe('a conflict that a rule puts to a person', () => {
     );
   });
 
-  it('is asked by the host that the register names, and a handler may word the question or answer it', () => {
+  it('is raised by the host that the coordination store picks, where a handler may phrase or answer the question', () => {
     const { net, question } = contradicting({ arbiter: 'register', handler: true });
     const { held, work } = registerOf(net);
     work(null);

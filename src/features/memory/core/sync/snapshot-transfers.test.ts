@@ -44,8 +44,8 @@ function interrupted() {
   return { net, pages };
 }
 
-describe('replicas that compacted before they met', () => {
-  it('merge in both directions, also over a line that loses and doubles messages', () => {
+describe('replicas that compacted before their first sync', () => {
+  it('merge in both directions, despite lost and duplicated messages', () => {
     const net = new MemoryNet(3, { ...CUTS_AT_ONCE, syncEvery: 2000 });
     const ids = [0, 1, 2].map((n) => age(net, n));
     net.faults = { loss: 0.15, doubled: 0.1, delayMsMax: 30 };
@@ -110,7 +110,7 @@ describe('an interrupted snapshot', () => {
 });
 
 describe('a snapshot beyond the quota', () => {
-  it('is refused, and the trouble names the quota', () => {
+  it('is refused with a problem report that names the quota', () => {
     const net = new MemoryNet(2, (n) => ({ ...CUTS_AT_ONCE, ...(n === 1 ? { quota: { operations: 10, bytes: 1000 } } : {}) }));
     for (let i = 0; i < 10; i++) net.hosts[0].say('ann', memory.LearnIntent, { text: `${i}`.repeat(15_000) });
     age(net, 0);

@@ -11,7 +11,7 @@ const NAME = 'collective/test';
 const crypto = cheapCrypto();
 
 /** Two sessions and the line between them. */
-function line(a: Scope | null, b: Scope | null) {
+function connectReplicas(a: Scope | null, b: Scope | null) {
   const of = (scope: Scope | null) => new SyncSession((name) => (name === NAME ? scope : null));
   const sides: [SyncSession, SyncSession] = [of(a), of(b)];
   const results: SyncResult[][] = [[], []];
@@ -53,10 +53,10 @@ function filled(n: number, records: number, size = 40, epochs = 1): Scope {
 
 const equal = (a: Scope, b: Scope): void => expect(equalBytes(stateBytes(a), stateBytes(b))).toBe(true);
 
-describe('two replicas that talk', () => {
-  it('become equal, say how much came and went, and then say so in a few bytes', () => {
+describe('two syncing replicas', () => {
+  it('converge, report the transfer counts and need few bytes for the next sync', () => {
     const [a, b] = [filled(1, 30), filled(2, 20)];
-    const { sync, results, stats } = line(a, b);
+    const { sync, results, stats } = connectReplicas(a, b);
     sync();
     equal(a, b);
     expect(results[0]).toMatchObject([{ scope: NAME, outcome: 'merged', received: 20, sent: 30 }]);
@@ -67,9 +67,9 @@ describe('two replicas that talk', () => {
     expect(stats.bytes).toBeLessThanOrEqual(32);
   });
 
-  it('take no late word about older heads for one about what was written since', () => {
+  it('do not mistake a delayed reply for an acknowledgement of newer writes', () => {
     const [a, b] = [filled(1, 5), emptyScope(crypto)];
-    const { sides, results, carry, sync } = line(a, b);
+    const { sides, results, carry, sync } = connectReplicas(a, b);
     sync();
     const late = sides[1].receive(sides[0].sync(NAME, NOW)[0]!, NOW).send;
     carry([[], sides[1].sync(NAME, NOW)]); // the other one began as well, and that was all
@@ -83,29 +83,29 @@ describe('two replicas that talk', () => {
     expect(results[0]!.at(-1)).toMatchObject({ outcome: 'clean', sent: 1 });
   });
 
-  it('find the few logs that moved among thousands, without naming the others', () => {
+  it('find the few changed logs among thousands without listing the others', () => {
     const a = filled(1, 1, 4, 500);
     const b = emptyScope(crypto);
-    const first = line(a, b);
+    const first = connectReplicas(a, b);
     first.sync();
     equal(a, b);
     const writer = writerOf(a, keysOf(crypto, 1), 5000);
     writer.create([{ field: 'text', set: 'new' }], NOW);
     writer.sign();
-    const second = line(a, b);
+    const second = connectReplicas(a, b);
     second.sync(1);
     equal(a, b);
     expect(second.stats.bytes).toBeLessThan(1000);
   });
 
-  it('take what is large in pieces, and go on after a cut from what arrived', () => {
+  it('transfer large data in chunks and resume after a disconnect', () => {
     const [a, b] = [filled(1, 150, 2000), emptyScope(crypto)];
-    const cut = line(a, b);
+    const cut = connectReplicas(a, b);
     cut.sync(0, 6);
     const had = b.logs[0]!.length;
     expect(had).toBeGreaterThan(0);
     expect(had).toBeLessThan(150);
-    const again = line(a, b);
+    const again = connectReplicas(a, b);
     again.sync(1);
     equal(a, b);
     expect(again.results[1]!.reduce((sum, { received }) => sum + received, 0)).toBe(150 - had);
@@ -113,13 +113,13 @@ describe('two replicas that talk', () => {
     expect(again.results[1]!.at(-1)).toMatchObject({ outcome: 'clean' });
   });
 
-  it('end equal whoever begins, also when both do, in every history of writes between their syncs', () => {
+  it('converge for any history of writes, whichever side starts the sync', () => {
     fc.assert(
       fc.property(fc.integer(), (seed) => {
         const random = seededRandom(`session ${seed}`);
         const scopes = [emptyScope(crypto), emptyScope(crypto)] as const;
         const writers = scopes.map((scope, n) => writerOf(scope, keysOf(crypto, n), 0));
-        const { sides, carry } = line(...scopes);
+        const { sides, carry } = connectReplicas(...scopes);
         for (let step = 0; step < 12; step++) {
           for (let i = random.below(4); i > 0; i--) writers[random.below(2)]!.create([{ field: 'text', set: i }], NOW + step);
           for (const each of writers) each.sign();
@@ -132,49 +132,49 @@ describe('two replicas that talk', () => {
     );
   });
 
-  it('do not tell a scope that the other may not have from one that is not there', () => {
-    const { sync, results } = line(filled(1, 3), null);
+  it('answer alike for a forbidden scope and a missing one', () => {
+    const { sync, results } = connectReplicas(filled(1, 3), null);
     sync();
     expect(results[0]).toMatchObject([{ outcome: 'refused', received: 0, sent: 0 }]);
   });
 
-  it('come to an end when one of them does not admit what the other has', () => {
+  it("finish even if one does not admit the other's operations", () => {
     const a = filled(1, 3);
     const b = emptyScope(crypto, undefined, { admits: () => false });
-    const { sync, results } = line(a, b);
+    const { sync, results } = connectReplicas(a, b);
     sync();
     expect(results[0]).toMatchObject([{ outcome: 'unequal' }]);
   });
 
-  it('go on when one of them was started again and knows no numbers any more', () => {
+  it('continue after one restarts and loses its session state', () => {
     const [a, b] = [filled(1, 3), filled(2, 3)];
-    const { sides, sync } = line(a, b);
+    const { sides, sync } = connectReplicas(a, b);
     sync();
     const writer = writerOf(a, keysOf(crypto, 1), 1);
     writer.create([{ field: 'text', set: 'new' }], NOW);
     writer.sign();
-    sides[1] = line(a, b).sides[1];
+    sides[1] = connectReplicas(a, b).sides[1];
     sync();
     equal(a, b);
   });
 
-  it('get back the words that somebody withheld, when their states show it', () => {
+  it('recover withheld payloads when their states differ', () => {
     const [a, b] = [filled(1, 3), filled(1, 3)];
     const bare = emptyScope(crypto);
     b.logs[0]!.strip(1);
-    line(b, bare).sync(); // without the words of one, and from there on nothing counts
+    connectReplicas(b, bare).sync(); // without the words of one, and from there on nothing counts
     expect(bare.held()).toMatchObject([{ reason: 'withheld', count: 2 }]);
-    const { sync } = line(a, bare);
+    const { sync } = connectReplicas(a, bare);
     for (let i = 0; i < 8; i++) sync(); // every eighth time states are compared too
     equal(a, bare);
   });
 
-  it('send single payloads for it, not the logs that they are in', () => {
+  it('resend individual payloads instead of whole logs', () => {
     const [a, b, bare] = [filled(1, 4000), filled(1, 4000), emptyScope(crypto)];
     for (let i = 0; i < 1000; i++) b.logs[0]!.strip(i * 3);
-    line(b, bare).sync();
+    connectReplicas(b, bare).sync();
     for (const from of [0, 1] as const) {
-      const { sync, stats } = line(a, bare);
+      const { sync, stats } = connectReplicas(a, bare);
       for (let i = 0; i < 7; i++) sync(from);
       const before = stats.bytes;
       sync(from);
@@ -183,7 +183,7 @@ describe('two replicas that talk', () => {
     }
   });
 
-  it('look for the log behind a difference of states a part at a time, and ask for that one alone', () => {
+  it('search incrementally for the log that differs, and request only that log', () => {
     const [scope, other] = [filled(1, 100, 40, 20), filled(1, 100, 40, 20)];
     const writer = writerOf(other, keysOf(crypto, 2), 0);
     writer.update(makeDot(13, 50), [{ field: 'text', set: 'folded otherwise' }], NOW + 1000);
@@ -205,21 +205,21 @@ describe('two replicas that talk', () => {
     expect(equalBytes(request!.subarray(-entry.length), entry)).toBe(true);
   });
 
-  it('end a connection that says what nobody understands, and never throw', () => {
+  it('close the connection on a malformed message, without throwing', () => {
     const scope = filled(1, 3);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(20), (bytes, type) => {
-        const { sides } = line(scope, scope);
+        const { sides } = connectReplicas(scope, scope);
         sides[0].receive(Uint8Array.of(type, ...bytes), NOW);
         sides[0].receive(concat(Uint8Array.of(type, 1, NAME.length), new TextEncoder().encode(NAME), bytes), NOW);
       }),
       { numRuns: 2000 },
     );
-    expect(line(scope, scope).sides[0].receive(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
+    expect(connectReplicas(scope, scope).sides[0].receive(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
   });
 
-  it('greet each other, and measure the way', () => {
-    const { sides } = line(null, null);
+  it('exchange greetings and measure the round-trip time', () => {
+    const { sides } = connectReplicas(null, null);
     const hello = sides[1].receive(sides[0].hello('host:a/1'), NOW);
     expect(new TextDecoder().decode(hello.send[0]!.subarray(1))).toBe('{"accepted":["heads","suffix","states"]}');
     const pong = sides[1].receive(sides[0].ping(NOW), NOW + 3).send[0]!;

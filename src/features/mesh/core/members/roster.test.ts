@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Roster } from './roster.ts';
 
-it('does not lengthen the lead of a slow member because quick ones were stalled', () => {
+it("does not lengthen a slow member's lead time because fast members stalled", () => {
   const roster = new Roster();
   const usual = [...Array.from({ length: 500 }, () => 10), 3000];
   for (const index of usual.keys()) roster.join('host', { name: `member${index}`, actions: ['switch'] });

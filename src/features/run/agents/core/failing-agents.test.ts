@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FailingAgents } from './failing-agents.ts';
 
-it('an agent that fails eight times in a row rests, is tried once more, and is given up when that did not help', () => {
+it('pauses an agent after eight consecutive failures, and gives up if one more attempt fails', () => {
   const failing = new FailingAgents();
   const calls: number[] = [];
   let now = 1_000;
@@ -20,7 +20,7 @@ it('an agent that fails eight times in a row rests, is tried once more, and is g
   expect(failing.describeFailures('claude')).toBe('agent claude failed 9 times in a row and changed nothing: 401: log in first');
 });
 
-it('one that works in between is never left alone', () => {
+it('never pauses an agent that succeeds between failures', () => {
   const failing = new FailingAgents();
   for (let task = 0; task < 50; task++) {
     expect(failing.admit('claude', task)).toBeNull();

@@ -83,8 +83,8 @@ const task = (spec: Partial<work.TaskSpec>, attempts: readonly work.AttemptRecor
 
 const AGENTS = [agent('any'), agent('infer', 'types'), agent('recorder', 'types')];
 
-describe('who tries a task', () => {
-  it('an agent with tasks of its own does only what names it as a rival', () => {
+describe('choosing the agents for a task', () => {
+  it("a goal's own agent gets only tasks that name it as a rival", () => {
     expect(chooseNextAttempt(AGENTS, task({}))?.agent).toBe('infer');
     expect(chooseNextAttempt(AGENTS, task({ rivals: [] }))?.agent).toBe('any');
     expect(chooseNextAttempt(AGENTS, task({ rivals: ['nobody'] }))?.agent).toBe('any');
@@ -92,7 +92,7 @@ describe('who tries a task', () => {
     expect(chooseNextAttempt(AGENTS.slice(1), task({ rivals: [] }))).toBeNull();
   });
 
-  it('who was refused tries once more with its own change, who lost a race tries anew, who had nothing does not', () => {
+  it('retries a rejected rival with its change and a conflicting one from scratch, but not one without a change', () => {
     const tried = task({ rivals: ['any', 'infer', 'recorder'] }, [
       attempt(1, 'any', 'nothing'),
       attempt(2, 'infer', 'refused'),
@@ -107,7 +107,7 @@ describe('who tries a task', () => {
 });
 
 describe('candidates', () => {
-  it('the one that closes most goes first, of equals the first', () => {
+  it('prefers the candidate that fixes the most findings, and the earlier one on a tie', () => {
     const tried = task({}, [
       attempt(1, 'any', 'refused', ['a', 'b', 'c']),
       attempt(2, 'infer', 'candidate', ['a']),
@@ -116,7 +116,7 @@ describe('candidates', () => {
     expect(bestCandidate(tried)?.fence).toBe(2);
   });
 
-  it('what only losers close follows as a task of theirs, and the chain ends with the rivals', () => {
+  it('findings that only losing rivals fixed become a follow-up task for those rivals', () => {
     const winner = attempt(1, 'infer', 'landed', ['a', 'b']);
     const tried = task({}, [winner, attempt(2, 'recorder', 'candidate', ['b', 'c']), attempt(3, 'any', 'candidate', ['a'])]);
     const next = followUp(tried, winner, () => false);
@@ -132,7 +132,7 @@ describe('candidates', () => {
   });
 });
 
-it('a record of sixteen rivals that closed thousands of items and failed at length stays under its bound', () => {
+it('a task record stays within its size limit with 16 rivals, thousands of findings and long errors', () => {
   const rivals = Array.from({ length: 16 }, (_, i) => `r${i}`);
   const spec = task({ rivals }).spec;
   const closed = Array.from({ length: 500 }, (_, i) => `lib/${'x'.repeat(180)}${i}`);

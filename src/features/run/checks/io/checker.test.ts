@@ -5,7 +5,7 @@ import { direct } from '../../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../../runtime/embedded/places.ts';
 import { Checks } from './checker.ts';
 
-it('asks again what a killed warden cut off: a rejection is not remembered as the answer', async () => {
+it('retries after the supervisor was killed instead of caching the rejection', async () => {
   const repository = tmpdir();
   const checks = new Checks({
     places: repositoryPlaces(repository, { SKEIN_CACHE: tmpdir() }),

@@ -168,9 +168,12 @@ describe('the errors in the output of a check', () => {
     expect(await verdictFor(text)).toMatchObject({ status: 'red', cause: expect.not.stringContaining('sandbox') });
   });
 
-  it.each([...REAL.MISSING, ...REAL.APP_URL])('blames the code if this machine does not have it either: %s', async (text) => {
-    expect(await causeOutsideCode(extractClues(text), environment)).toBeNull();
-  });
+  it.each([...REAL.MISSING, ...REAL.APP_URL])(
+    'blames the code if the missing resource is also missing outside the sandbox: %s',
+    async (text) => {
+      expect(await causeOutsideCode(extractClues(text), environment)).toBeNull();
+    },
+  );
 
   it.each(REAL.OFFLINE)('blames the network for: %s', async (text) => {
     expect((await causeOutsideCode(extractClues(text), environment))?.cause).toMatch(/^It needs the network/);

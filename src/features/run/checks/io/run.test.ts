@@ -19,13 +19,13 @@ const printed = (text: string) =>
   parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
 const exited = { ended: 'exit' as const, exitCode: 1, signalName: null, durationMs: 1, error: '', truncated: false };
 
-describe('what an ended check means', () => {
+describe('the verdict of a finished check', () => {
   it.each<[string, Partial<typeof exited> | Record<string, unknown>, string, string, RegExp]>([
     ['exit 0', { exitCode: 0 }, 'fine', 'green', /^$/],
     ['an ordinary failure', {}, 'AssertionError: 1 == 2', 'red', /AssertionError/],
-    ['a failure without words', { exitCode: 7 }, '', 'red', /exit code 7/],
+    ['a failure without output', { exitCode: 7 }, '', 'red', /exit code 7/],
     [
-      'a program that writes where the sandbox lets nobody write',
+      'a write that the sandbox forbids',
       {},
       "Error: EROFS: read-only file system, mkdir '/home/ada/.tool'",
       'red',
@@ -61,7 +61,7 @@ describe('what an ended check means', () => {
     ],
     ['a missing Python module', {}, '/usr/bin/python3: No module named pytest', 'unavailable', /no module pytest/],
     [
-      'a program that asks the network',
+      'a program that needs the network',
       {},
       'npm error code EAI_AGAIN\nnpm error request failed, reason: getaddrinfo EAI_AGAIN registry.npmjs.org',
       'unavailable',
@@ -158,13 +158,13 @@ describe('what an ended check means', () => {
     ['a killed program', { ended: 'signal', exitCode: null, signalName: 'SIGKILL' }, 'x', 'unavailable', /memory ran out/],
     ['a program killed inside a sandbox', { exitCode: 137 }, 'x', 'unavailable', /memory ran out/],
     ['a program that crashed', { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' }, 'x', 'red', /killed by SIGSEGV/],
-  ])('%s', async (_what, ended, text, status, cause) => {
+  ])('classifies %s', async (_what, ended, text, status, cause) => {
     const verdict = await deriveVerdict(spec, { ...exited, ...ended }, printed(text), { directory: clone });
     expect(verdict.status).toBe(status);
     expect(verdict.cause).toMatch(cause);
   });
 
-  it('is red, not unavailable, once a test was named', async () => {
+  it('is failed, not unavailable, if the output names a test', async () => {
     const text =
       "✖ loads (1ms)\nℹ tests 1\nℹ pass 0\nℹ fail 1\nError [ERR_MODULE_NOT_FOUND]: Cannot find package 'chai' imported from a.js";
     expect(await deriveVerdict(spec, exited, printed(text), { directory: clone })).toMatchObject({
@@ -180,7 +180,7 @@ describe('what an ended check means', () => {
     expect(verdict).toMatchObject({ status: 'red', cause: 'fails: d; s > b; and 1 more' });
   });
 
-  it('trusts no names where the middle of the output is missing, only the counts at its end', async () => {
+  it('uses only the final counts if the middle of the output is missing', async () => {
     const text = '✔ a (1ms)\nℹ tests 1\nℹ pass 1\nℹ fail 0\n';
     expect(
       await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone }),
@@ -191,14 +191,14 @@ describe('what an ended check means', () => {
     });
   });
 
-  it('keeps the last 4 KiB for people, cut at a character', async () => {
+  it('keeps the last 4 KiB of output, cut at a character boundary', async () => {
     const verdict = await deriveVerdict(spec, exited, printed(`x${'ü'.repeat(5_000)}`), { directory: clone });
     expect(Buffer.byteLength(verdict.tail)).toBeLessThanOrEqual(4096);
     expect(verdict.tail).toMatch(/^ü+$/);
   });
 });
 
-it('a check may write to the home that it is told of, to its clone and to its own directory, and has no network', async () => {
+it('a check can write to its HOME, its clone and its own directory, and has no network', async () => {
   const asked: ExecOptions[] = [];
   const checkout = { directory: clone, source: clone, temp: join(clone, 'temp') };
   await runCheck({ ...spec, source: 'test' }, checkout, {

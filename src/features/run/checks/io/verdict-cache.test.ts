@@ -26,7 +26,7 @@ const verdict: work.CheckVerdict = {
 };
 
 describe('the verdict cache', () => {
-  it('gives back what was put, marked as cached, without the blob of another run', async () => {
+  it("returns a stored verdict marked as cached, without the other run's blob", async () => {
     const cache = verdictCache(join(home, 'a'));
     expect(await cache.put('k', verdict)).toBe(true);
     expect(await cache.get('k')).toEqual({ ...verdict, cached: true, output: null });
@@ -42,7 +42,7 @@ describe('the verdict cache', () => {
     expect(await verdictCache(join(home, 'b')).get('k')).toBeNull();
   });
 
-  it('misses a torn file and one under another name', async () => {
+  it('treats a truncated or renamed file as a miss', async () => {
     const cache = verdictCache(join(home, 'c'));
     await cache.put('k', verdict);
     await truncate(join(home, 'c', 'k'), (await readFile(join(home, 'c', 'k'))).length - 1);
@@ -59,7 +59,7 @@ describe('the verdict cache', () => {
     expect((await readdir(join(home, 'd'))).toSorted((a, b) => (a < b ? -1 : 1))).toEqual(['new', 'newer']);
   });
 
-  it('has a key for every difference between parts, wherever they end', () => {
+  it('gives different keys for parts that differ only in their boundaries', () => {
     const keys = [['ab', 'c'], ['a', 'bc'], ['abc'], ['abc', null], ['abc', ''], [null, 'abc']].map((parts) => verdictKey(parts));
     expect(new Set(keys).size).toBe(keys.length);
   });

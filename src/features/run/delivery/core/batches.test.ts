@@ -12,8 +12,8 @@ const link = (risk: number, change: Partial<BatchEntry> = {}): BatchEntry => ({
 });
 const links = (n: number, risk: number): BatchEntry[] => Array.from({ length: n }, () => link(risk));
 
-describe('how many go together', () => {
-  it('one of an agent that nobody knows, about four at 10 %, a dozen at 5 %, never more than 32', () => {
+describe('the size of a landing batch', () => {
+  it('is 1 for an unknown agent, about 4 at a 10 % failure rate, 12 at 5 % and at most 32', () => {
     expect(nextCheck(links(50, 1 / 3))).toBe(0);
     expect(nextCheck(links(50, 0.26))).toBe(0);
     expect(nextCheck(links(50, 0.1))).toBe(4);
@@ -21,25 +21,25 @@ describe('how many go together', () => {
     expect(nextCheck(links(50, 0.001))).toBe(31);
   });
 
-  it('whatever is queued, without waiting for more; but what is queued is composed first', () => {
+  it('covers the queued changes once they are merged, without waiting for more', () => {
     expect(nextCheck([])).toBeNull();
     expect(nextCheck(links(3, 0.05))).toBe(2);
     expect(nextCheck([...links(2, 0.05), link(0.05, { stage: 'composing' })])).toBeNull();
     expect(nextCheck([...links(2, 0.05), link(0.05, { stage: 'conflicted' }), link(0.05, { stage: 'waiting' })])).toBe(1);
   });
 
-  it('a change whose own verdict is wanted stays alone', () => {
+  it('is 1 for a change that needs its own verdict', () => {
     expect(nextCheck([...links(2, 0.05), link(0.05, { alone: true }), link(0.05)])).toBe(1);
     expect(nextCheck([link(0.05, { alone: true }), ...links(3, 0.05)])).toBe(0);
   });
 
-  it('an unknown agent ends the batch of those that are known', () => {
+  it('ends at a change from an agent without history', () => {
     expect(nextCheck([...links(4, 0.1), link(1 / 3), ...links(4, 0.1)])).toBe(3);
   });
 });
 
-describe('a second place', () => {
-  it('takes the next batch beside one that is likely good, the first half of one that is not, or of the last one', () => {
+describe('a second concurrent check', () => {
+  it('takes the next batch if the current one is likely to pass, and otherwise bisects the current one', () => {
     const flying = (n: number, risk: number, at: number): BatchEntry[] =>
       links(n, risk).map((one, i) => (i === at ? { ...one, stage: 'checking' } : one));
     expect(nextCheck(flying(30, 0.05, 10))).toBe(21);
@@ -78,7 +78,7 @@ it('finds the first bad change of any chain, checks nothing twice, and lands all
   );
 });
 
-it('an agent is judged by its own changes, a newcomer by nobody else', () => {
+it("estimates an agent's failure rate from its own changes only", () => {
   const task = (
     agent: string,
     outcomes: readonly work.AttemptRecord['outcome'][],

@@ -2,15 +2,13 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/program-paths.ts';
 import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 
-const here = (name: string): string[] => programArgv(import.meta.url, name);
+const siblingProgram = (name: string): string[] => programArgv(import.meta.url, name);
 let made: Fixture | null = null;
 afterEach(() => made?.remove());
 const repository = (files: Readonly<Record<string, string>>): Fixture => (made = fixture(files));
 
-describe('the health of checks', () => {
-  it('names a test that does not always say the same, with each outcome, and says nothing about steady and quick ones', async ({
-    annotate,
-  }) => {
+describe('the health probe', () => {
+  it('reports a flaky test with each outcome, and no stable, fast test', async ({ annotate }) => {
     await annotate('five runs of a real test runner');
     const repo = repository({
       'package.json': '{}',
@@ -24,7 +22,9 @@ test('wavers', () => {
   if (n % 2 === 1) throw new Error('odd')
 })`,
     });
-    const { findings, measures, notes } = await repo.probe(here('./probe'), { checks: [check('node --test', 'tests')] });
+    const { findings, measures, notes } = await repo.probe(siblingProgram('./probe'), {
+      checks: [check('node --test', 'tests')],
+    });
     expect(findings).toMatchObject([
       {
         kind: 'flaky',
@@ -38,7 +38,7 @@ test('wavers', () => {
     expect(notes).toEqual([]);
   });
 
-  it('names what is slow with its share, and times checks alone and side by side', async ({ annotate }) => {
+  it('reports slow tests with their share of the time, and times checks alone and concurrently', async ({ annotate }) => {
     await annotate('a test that waits is run several times');
     const repo = repository({
       'package.json': '{}',
@@ -46,7 +46,7 @@ test('wavers', () => {
         "const { test } = require('node:test'); test('waits', () => new Promise((r) => setTimeout(r, 400))); test('runs', () => {})",
     });
     const checks = [check('node --test', 'tests'), check('node --version', 'findings')];
-    const { findings, measures } = await repo.probe(here('./probe'), { checks });
+    const { findings, measures } = await repo.probe(siblingProgram('./probe'), { checks });
     expect(findings).toMatchObject([
       {
         kind: 'slow',
@@ -65,16 +65,19 @@ test('wavers', () => {
     ]);
   });
 
-  it('says what it did not look at when the time is short or nothing can run', async () => {
+  it('reports what it skipped when time is short or no check can run', async () => {
     const repo = repository({ 'package.json': '{}' });
-    const short = await repo.probe(here('./probe'), { checks: [check('node --test', 'tests')], deadline: Date.now() + 1600 });
+    const short = await repo.probe(siblingProgram('./probe'), {
+      checks: [check('node --test', 'tests')],
+      deadline: Date.now() + 1600,
+    });
     expect(short).toMatchObject({ findings: [], measures: [], notes: [expect.stringContaining('were left')] });
-    expect((await repo.probe(here('./probe'), { checks: [] })).notes).toEqual(['no checks to run']);
+    expect((await repo.probe(siblingProgram('./probe'), { checks: [] })).notes).toEqual(['no checks to run']);
   });
 });
 
-describe('the shape of a repository', () => {
-  it('is its size, its modules and the shortest import cycle that exists at run time', async () => {
+describe('the repository summary', () => {
+  it('has the size, the modules and the shortest runtime import cycle', async () => {
     const repo = repository({
       'package.json': '{"scripts":{"test":"echo \\"Error: no test specified\\" && exit 1"}}',
       'lib/a.js': "require('./b')",
@@ -88,7 +91,7 @@ describe('the shape of a repository', () => {
       'test/t.js': "require('./u')",
       'test/u.js': "require('./t')",
     });
-    const { findings, measures } = await repo.probe(here('./shape'), {});
+    const { findings, measures } = await repo.probe(siblingProgram('./shape'), {});
     expect(findings.map(({ kind, title }) => [kind, title])).toEqual([
       ['cycle', 'import cycle: lib/b.js -> lib/d.js -> lib/b.js'],
       ['no-tests', "the test script is npm's placeholder, so changes cannot be verified"],

@@ -5,8 +5,8 @@ import { readJudgeAnswer, readProbeLine } from './probe-output.ts';
 
 const finding = { kind: 'slow', title: 'a.test.js takes 4 s', show: 'node --test a.test.js' };
 
-describe('a line of a probe', () => {
-  it('is read field by field, and what is left out gets its default', () => {
+describe('a line of probe output', () => {
+  it('is parsed with defaults for missing fields', () => {
     expect(readProbeLine(JSON.stringify({ finding: { ...finding, line: 3, extra: 1 } }), 'health')).toEqual({
       kind: 'finding',
       finding: { ...finding, detail: '', path: null, line: 3 },
@@ -24,12 +24,12 @@ describe('a line of a probe', () => {
     expect(readProbeLine('  ', 'health')).toBeNull();
   });
 
-  it('becomes a task of its goal that nobody gave, whatever it says about that', () => {
+  it('cannot mark its task as written by the user', () => {
     const line = readProbeLine(JSON.stringify({ task: { id: 'a', title: 'type a', rivals: ['infer'], given: true } }), 'types');
     expect(line).toMatchObject({ kind: 'task', task: { id: 'a', goal: 'types', given: false, rivals: ['infer'], needs: [] } });
   });
 
-  it('that does not fit is told with its reason', () => {
+  it('is reported with a reason if it is invalid', () => {
     const why = (value: unknown): string => {
       const line = readProbeLine(typeof value === 'string' ? value : JSON.stringify(value), 'types');
       return line?.kind === 'bad' ? line.why : `read as ${line?.kind}`;
@@ -44,7 +44,7 @@ describe('a line of a probe', () => {
     expect(why({ other: 1 })).toContain('neither finding');
   });
 
-  it('never throws and never gives a task that the room would refuse', () => {
+  it('never throws or yields a task that the run actor would reject', () => {
     const lines = fc.oneof(
       fc.string(),
       fc.json(),
@@ -64,13 +64,13 @@ describe('a line of a probe', () => {
 });
 
 describe('the answer of a judge', () => {
-  it('keeps each closed item once, sorted, and counts what is over the bound', () => {
+  it('has its fixed findings deduplicated and sorted, with a count of those over the limit', () => {
     expect(readJudgeAnswer('{"closed":["b","a","b"],"refused":[]}')).toEqual({ closed: ['a', 'b'], more: 0, refused: [] });
     const many = Array.from({ length: 600 }, (_, i) => `item ${i}`);
     expect(readJudgeAnswer(JSON.stringify({ closed: many, refused: [] }))).toMatchObject({ more: 100 });
   });
 
-  it('that cannot be read is no answer: a refusal must not get lost', () => {
+  it('is invalid if it cannot be parsed, so that no rejection is lost', () => {
     for (const text of ['', '[]', '{"closed":[]}', '{"closed":[],"refused":["no object"]}', '{"closed":[],'])
       expect(readJudgeAnswer(text), text).toBeNull();
   });

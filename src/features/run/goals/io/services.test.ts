@@ -46,7 +46,7 @@ function ask(path: string): Promise<string> {
   });
 }
 
-it('a service starts with the first question for it, once, and is gone with the run', async () => {
+it('a service starts once, on its first request, and stops with the run', async () => {
   const all = await open(ANSWERS);
   const [first, second] = await Promise.all([all.variables(), all.variables()]);
   expect(second).toEqual(first);
@@ -59,7 +59,7 @@ it('a service starts with the first question for it, once, and is gone with the 
   expect(existsSync(socket)).toBe(false);
 });
 
-it('a service that dies is started again, but not for ever; who asks then does without it', async () => {
+it('a crashed service is restarted a limited number of times, after which callers continue without it', async () => {
   const all = await open("import { appendFileSync } from 'node:fs'; appendFileSync(process.argv[2], 'started\\n');");
   for (let i = 0; i < 8; i++) expect(await all.variables()).toEqual({});
   expect(readFileSync(join(home, 'starts'), 'utf8').split('\n')).toHaveLength(6); // five starts

@@ -3,8 +3,8 @@ import { programArgv } from '../programs/program-paths.ts';
 import { check, type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
 import { lintCommand } from './command.ts';
 
-const here = (name: string): string[] => programArgv(import.meta.url, name);
-const AGENT = here('./fix');
+const siblingProgram = (name: string): string[] => programArgv(import.meta.url, name);
+const AGENT = siblingProgram('./fix');
 
 let made: Fixture | null = null;
 afterEach(() => made?.remove());
@@ -20,14 +20,12 @@ const ESLINT = {
 };
 const WRITTEN = ['package.json', 'eslint.config.js', 'lib/a.js', 'lib/[b].js'];
 
-describe('what the repository’s own linter repairs', () => {
-  it('is told by rule with the command that shows it, and offered as a task that its agent does and its judge closes (eslint)', async ({
-    annotate,
-  }) => {
+describe('auto-fixable lint findings', () => {
+  it('are reported per rule and become a task that the agent fixes and the judge confirms (eslint)', async ({ annotate }) => {
     await annotate('a real linter is started eight times');
     const repo = repository(ESLINT);
     const lint = check('eslint .', 'findings');
-    const heard = await repo.probe(here('./probe'), { goal: 'fixable', checks: [lint], files: WRITTEN });
+    const heard = await repo.probe(siblingProgram('./probe'), { goal: 'fixable', checks: [lint], files: WRITTEN });
     expect(heard.findings.map(({ title, show }) => [title, show])).toEqual([
       ['eslint can fix 2 findings of no-var in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
       ['eslint can fix 2 findings of prefer-const in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
@@ -65,13 +63,13 @@ describe('what the repository’s own linter repairs', () => {
     ]);
   });
 
-  it('is found by doing it where reports do not say what can be repaired (oxlint)', async () => {
+  it('are found by running the fix if the report does not mark them (oxlint)', async () => {
     const repo = repository({
       '.oxlintrc.json': '{"rules":{"no-useless-rename":"error","no-debugger":"error","no-unused-vars":"off"}}',
       'a.js': "import { b as b } from './b.js'\nexport default b\n",
       'b.js': 'export const b = () => {\n  debugger\n  return 1\n}\n',
     });
-    const { findings, tasks, notes } = await repo.probe(here('./probe'), {
+    const { findings, tasks, notes } = await repo.probe(siblingProgram('./probe'), {
       goal: 'fixable',
       checks: [check('oxlint', 'findings')],
     });
@@ -81,11 +79,11 @@ describe('what the repository’s own linter repairs', () => {
     expect([tasks.length, notes]).toEqual([1, []]);
   });
 
-  it('is one line with its time where there is nothing, and a reason where it cannot be asked', async ({ annotate }) => {
+  it('are replaced by a note if there are none or the linter cannot run', async ({ annotate }) => {
     await annotate('a real linter is started several times');
     const repo = repository({ ...ESLINT, 'lib/a.js': 'export default 1\n', 'lib/[b].js': 'export const unused = 3\n' });
     const ask = (command: string): Promise<Heard> =>
-      repo.probe(here('./probe'), { goal: 'fixable', checks: [check(command, 'findings')], files: WRITTEN });
+      repo.probe(siblingProgram('./probe'), { goal: 'fixable', checks: [check(command, 'findings')], files: WRITTEN });
     expect(await ask('eslint .')).toMatchObject({
       findings: [],
       tasks: [],
@@ -99,7 +97,7 @@ describe('what the repository’s own linter repairs', () => {
 });
 
 describe('a linter’s command', () => {
-  it('is taken apart into options and files, without what only prints or writes', () => {
+  it('is split into options and files, without output and fix flags', () => {
     expect(lintCommand('npx eslint --ext .js,.ts -c x.js --max-warnings 0 --fix --cache -f stylish "src/**/*.js" test')).toEqual({
       tool: 'eslint',
       env: {},

@@ -14,7 +14,7 @@ import { wilsonInterval, drawSample } from './sample.ts';
 let made: Fixture | null = null;
 afterEach(() => made?.remove());
 const probe = programArgv(import.meta.url, './probe');
-const says = (text: string, path = 'lib/a.js'): string[] =>
+const describeMutants = (text: string, path = 'lib/a.js'): string[] =>
   generateMutants(ts, path, text).map((mutant) => `${mutant.line}: ${mutant.says}`);
 
 /** Ten places that its test watches, one that it does not, one that no test runs. */
@@ -45,8 +45,8 @@ test('both', () => assert.deepEqual([own.both(1, 0), own.both(0, 1), own.both(0,
 test('next', () => { assert.equal(own.next(1), 2); assert.equal(own.flag, true); assert.equal(own.guard({}), 'on') })
 `;
 
-describe('what tests notice', () => {
-  it('is measured on real runs, and names the lines that are not watched with a command that shows it', async ({ annotate }) => {
+describe('mutation testing', () => {
+  it('runs the real tests, and reports each surviving mutant with a command to reproduce it', async ({ annotate }) => {
     await annotate('some twenty runs of a real test runner');
     const repo = (made = fixture({
       'lib/own.js': WATCHED,
@@ -101,7 +101,7 @@ describe('what tests notice', () => {
     expect(repo.read('lib/own.js')).toBe(WATCHED);
   });
 
-  it('is not measured where a test check is not green, there is none, or nothing can be changed', async ({ annotate }) => {
+  it('is skipped if tests fail, there are none, or nothing can be mutated', async ({ annotate }) => {
     await annotate('the probe is started six times');
     const repo = (made = fixture({
       'lib/own.js': WATCHED,
@@ -134,7 +134,7 @@ describe('what tests notice', () => {
 describe('mutants', () => {
   it('change comparisons, conditions, bounds, constants and returns', () => {
     expect(
-      says(`function f (a, b) {
+      describeMutants(`function f (a, b) {
   if (a.length === 0) return
   for (let i = 0; i < a.length; i++) if (a[i] && b) return b.slice(1)
   const ok = a.length + 1 > 2
@@ -153,9 +153,9 @@ describe('mutants', () => {
     ]);
   });
 
-  it('leave alone what is no behaviour, or the same behaviour', () => {
+  it('skip code without runtime behaviour, and equivalent changes', () => {
     expect(
-      says(`import { a } from './a' // a === b
+      describeMutants(`import { a } from './a' // a === b
 /* a && b */ const text = 'a < b' + name + \`\${'x'} === y\`
 console.log(a === b); logger.debug(a && b); debug('x', a < b)
 if (a) throw new TypeError('bad ' + (a === b))
@@ -179,15 +179,15 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
 `),
     ).toEqual(['19: === were !==', '19: the early return were gone']);
     expect(
-      says(
+      describeMutants(
         'type A = 1 | true\ninterface B { c: false }\nlet d: true = x as true\ndeclare const e: 1 | 2\nenum F { G = 1 + 2 }',
         'a.ts',
       ),
     ).toEqual([]);
-    expect(says('this is not ( a program')).toEqual([]);
+    expect(describeMutants('this is not ( a program')).toEqual([]);
   });
 
-  it('are shown by sed as they are made here', () => {
+  it('can be reproduced with the printed sed command', () => {
     const text =
       "x === y && y === z || a.slice(1) === `b` && 'it' === \"s\"\nconst p = /a/ && { q: '&&' && r.s[0] === 0 }\nif (a) { return a.b(1) || c }\nreturn later\n";
     const wrapped = `function f () {\n${text}}\n`;
@@ -200,7 +200,7 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     }
   });
 
-  it('are drawn alike for the same tree, without repetition, and their share has an interval that holds it', () => {
+  it('are sampled deterministically without repeats, with a confidence interval for the score', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.integer(), { maxLength: 80 }), fc.nat(40), fc.nat(), (all, count, seed) => {
         const sample = drawSample(all, count, seed);

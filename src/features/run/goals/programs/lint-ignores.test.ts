@@ -21,7 +21,7 @@ afterEach(() => {
   for (const top of made.splice(0)) rmSync(top, { recursive: true, force: true });
 });
 
-describe('files that a linter ignores are not looked at', () => {
+describe('skipping files that a linter ignores', () => {
   it.each([
     [
       'oxlint',
@@ -33,16 +33,16 @@ describe('files that a linter ignores are not looked at', () => {
     ['an .eslintignore', { '.eslintignore': '# ours\n/src/gen\n' }, ['src/a.js', 'pkg/x.js', 'pkg/gen/y.js']],
     ['nobody', {}, FILES],
     ['settings that cannot be read', { '.oxlintrc.json': '{', 'biome.json': '[]' }, FILES],
-  ])('%s', async (_, files, left) => {
+  ])('handles %s', async (_, files, left) => {
     expect(await withoutLintIgnored(repository(files), '', FILES)).toEqual(left);
   });
 
-  it('by the settings of a package, for that package', async () => {
+  it("applies a package's settings to that package only", async () => {
     const top = repository({ 'pkg/.oxlintrc.json': '{ "ignorePatterns": ["gen"] }' });
     expect(await withoutLintIgnored(top, 'pkg', FILES)).toEqual(['src/a.js', 'src/gen/b.js', 'pkg/x.js']);
   });
 
-  it('ESLint is asked itself', async () => {
+  it('asks ESLint which files it ignores', async () => {
     const top = repository({ 'eslint.config.mjs': "export default [{ ignores: ['**/gen/'] }];", 'package.json': '{}' });
     symlinkSync(resolve(import.meta.dirname, '../../../../../node_modules'), join(top, 'node_modules'));
     expect(await withoutLintIgnored(top, '', FILES)).toEqual(['src/a.js', 'pkg/x.js']);

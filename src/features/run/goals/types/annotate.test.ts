@@ -9,7 +9,7 @@ const first = (type: string, optional = false) => ({
 });
 const written = (text: string, type = 'string', path = 'x.js'): string => withTypes(classic, path, text, [first(type)]);
 
-describe('a type is written as the authors would', () => {
+describe('a type annotation is inserted', () => {
   it.each([
     ['above a function', 'function f (a) {\n}\n', '/**\n * @param {string} a\n */\nfunction f (a) {\n}\n'],
     ['on one line above a short arrow', 'const f = a => a\n', '/** @param {string} a */\nconst f = a => a\n'],
@@ -24,12 +24,12 @@ describe('a type is written as the authors would', () => {
       '/**\r\n * @param {string} a\r\n */\r\nfunction f (a) {\r\n}\r\n',
     ],
     [
-      'into a block that is there',
+      'into an existing JSDoc block',
       '/**\n * Says.\n */\nfunction f (a) {}\n',
       '/**\n * Says.\n *\n * @param {string} a\n */\nfunction f (a) {}\n',
     ],
     [
-      'before the result',
+      'before the return tag',
       '/**\n * Says.\n * @returns {void}\n */\nfunction f (a) {}\n',
       '/**\n * Says.\n * @param {string} a\n * @returns {void}\n */\nfunction f (a) {}\n',
     ],
@@ -44,19 +44,19 @@ describe('a type is written as the authors would', () => {
       '/**\n * @param {string} a - the first\n */\nfunction f (a) {}\n',
     ],
     [
-      'above what tells a tool about the next line',
+      'above a next-line directive',
       '// Why.\n// eslint-disable-next-line no-x\nfunction f (a) {}\n',
       '// Why.\n/** @param {string} a */\n// eslint-disable-next-line no-x\nfunction f (a) {}\n',
     ],
-    ['below a comment for people', '// Why.\nfunction f (a) {}\n', '// Why.\n/** @param {string} a */\nfunction f (a) {}\n'],
-    ['nowhere, where a block would not count', 'run(function (a) {})\n', 'run(function (a) {})\n'],
+    ['below an ordinary comment', '// Why.\nfunction f (a) {}\n', '// Why.\n/** @param {string} a */\nfunction f (a) {}\n'],
+    ['nowhere if a JSDoc block would be ignored', 'run(function (a) {})\n', 'run(function (a) {})\n'],
     [
-      'nowhere, where the comment of the class describes it',
+      'nowhere if the class comment describes the parameter',
       '/**\n * @param {string} a the name\n */\nclass A {\n  constructor (a) {\n  }\n}\n',
       '/**\n * @param {string} a the name\n */\nclass A {\n  constructor (a) {\n  }\n}\n',
     ],
     [
-      'nowhere, where a type is',
+      'nowhere if a type already exists',
       '/** @param {number} a */\nfunction f (a) {}\n',
       '/** @param {number} a */\nfunction f (a) {}\n',
     ],
@@ -69,7 +69,7 @@ describe('a type is written as the authors would', () => {
     expect(withTypes(classic, 'x.ts', 'function f (a) {}', [first('string', true)])).toBe('function f (a?: string) {}');
   });
 
-  it('twice the same as once', () => {
+  it('idempotently', () => {
     const once = written('function f (a) {\n}\n');
     expect(written(once)).toBe(once);
   });

@@ -66,7 +66,7 @@ const kinds = [
 ];
 
 describe('an instrumented source', () => {
-  it('does what it did, keeps lengths, names, lines and errors', async ({ annotate }) => {
+  it('keeps its behaviour, function lengths, names, line numbers and errors', async ({ annotate }) => {
     await annotate('runs 300 scripts in contexts of their own');
     fc.assert(
       fc.property(
@@ -101,13 +101,13 @@ describe('an instrumented source', () => {
       'a proxy that forbids everything',
       'const p = new Proxy({}, { get () { throw 1 }, ownKeys () { throw 2 }, getPrototypeOf () { throw 3 }, getOwnPropertyDescriptor () { throw 4 } }); (v => 1)(p)',
     ],
-  ])('bears %s', (_, text) => {
+  ])('works with %s', (_, text) => {
     expect(outcome(rewritten(text))).toBe(outcome(text));
     expect(outcome(text)).not.toMatch(/SyntaxError/);
   });
 });
 
-describe('places in a file', () => {
+describe('instrumentation sites', () => {
   it('do not move when only comments and types change', () => {
     const before = 'function a (x) { return x }\nconst b = y => y + 1\n';
     const after =

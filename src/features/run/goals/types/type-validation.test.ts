@@ -108,8 +108,8 @@ async function judged(before: string, after: string): Promise<JudgeVerdict> {
 
 const typed = (name: string, tags: string): [string, string] => [`function ${name} (`, `/** ${tags} */\nfunction ${name} (`];
 
-describe('a recording', () => {
-  it('forgets what calls were given that threw, and knows the classes of the package', async () => {
+describe('a recording of runtime types', () => {
+  it("ignores the arguments of calls that threw, and recognises the package's classes", async () => {
     const { files, exits } = await recorded;
     expect(exits).toEqual([0]);
     const [, size, , open] = files['lib.js']!.functions;
@@ -121,7 +121,7 @@ describe('a recording', () => {
 });
 
 describe('a new type', () => {
-  it('lands when it is true, and closes its error', async ({ annotate }) => {
+  it('lands if it is correct, and resolves its compiler error', async ({ annotate }) => {
     await annotate('the first to ask: compiles the standard library');
     expect(await judged(...typed('open', '@param {Box} box'))).toMatchObject({
       closed: ['lib.js TS7006 box in open #1'],
@@ -156,11 +156,11 @@ describe('a new type', () => {
     expect(refused.map(({ rule }) => rule).join(' ')).toMatch(rules);
   });
 
-  it('says what the package ships', async () => {
+  it("is accepted if it matches the package's published types", async () => {
     expect(await judged(...typed('greet', '@param {string | number} name'))).toMatchObject({ refused: [] });
   });
 
-  it('has no evidence once the code is another', async () => {
+  it('has no evidence once the code has changed', async () => {
     const { refused } = await judged(
       'function size (text) {\n  return text.length',
       '/** @param {string} text */\nfunction size (text) {\n  return text.length + 1',
@@ -169,11 +169,11 @@ describe('a new type', () => {
   });
 });
 
-describe('a type that stands there already', () => {
+describe('an existing type', () => {
   it.each([
     [true, ['done is annotated as (x: string) => void, the tests pass undefined']],
     [false, []],
-  ])('is untrue when tests pass what it excludes; strictNullChecks: %s', async (strictNullChecks, says) => {
+  ])('is wrong if tests pass values that it excludes; strictNullChecks: %s', async (strictNullChecks, says) => {
     await recorded;
     const [before, after] = typed('end', '@param {any} data @param {(x: string) => void} done');
     const workspace = checkout(`own-${strictNullChecks}`, CODE.replace(before, after));
@@ -185,7 +185,7 @@ describe('a type that stands there already', () => {
 });
 
 describe('the warm compiler', () => {
-  it('says of a second checkout what a cold one says', async ({ annotate }) => {
+  it('gives the same diagnostics for a second checkout as a cold one', async ({ annotate }) => {
     await annotate('compiles the standard library once more, cold');
     const changed = CODE.replace('function size (text)', '/** @param {string} text */\nfunction size (text)').replace(
       'text.length',
@@ -199,8 +199,8 @@ describe('the warm compiler', () => {
   });
 });
 
-describe('the service', () => {
-  it('answers as one would oneself, and is not missed when it is gone', async ({ annotate }) => {
+describe('the compiler service', () => {
+  it('answers like the in-process compiler, which takes over when the service is gone', async ({ annotate }) => {
     await annotate('starts a process that compiles the standard library');
     const socket = join(top, 's');
     const service = spawn(process.execPath, [fileURLToPath(new URL('./service.ts', import.meta.url))], {
@@ -222,7 +222,7 @@ describe('the service', () => {
 });
 
 describe('an agent', () => {
-  it('gives every function a type whose values it saw, and leaves the others alone', async () => {
+  it('annotates only the functions whose values were recorded', async () => {
     await recorded;
     const { text, closed } = handleRequest({
       op: 'annotate',

@@ -23,7 +23,7 @@ function scored(tasks: work.TaskRecord[], now = NOW) {
 }
 
 describe('reputation', () => {
-  it('starts at the standing that the contract names', () => {
+  it('starts at the initial score that the contract defines', () => {
     expect(toStanding(newReputation())).toEqual(work.NEW_STANDING);
   });
 
@@ -91,7 +91,7 @@ describe('reputation', () => {
     for (const [i, { shares }] of [a!, b!, c!].entries()) expect(shares * 30).toBeCloseTo([10 / 3, 25 / 3, 55 / 3][i]!, 12);
   });
 
-  it.each([2, 12, 13, 60])('shares a quarter of a task among the %i agents that it took, the same on every read', (count) => {
+  it.each([2, 12, 13, 60])("deterministically splits a quarter of a task's credit among the %i agents involved", (count) => {
     const names = Array.from({ length: count - 1 }, (_, i) => `agent ${i}`);
     const tasks = [...names.map((agent) => taskOf(agent, [{ agent }])), taskOf('last', [{ agent: 'last' }], names)];
     const { shares } = runOf(tasks).attempts.at(-1)!.landing!;

@@ -6,7 +6,7 @@ it.each([
   'broken since 768746db3f1c2a9b8e7d6c5b4a39281706f5e4d3',
   'set NODE_OPTIONS=--max-old-space-size=4096',
   'migration 20261227_add_user_table_v2 must run first',
-])('a note keeps its identifiers: %s', (text) => {
+])('keeps the identifiers in a note: %s', (text) => {
   expect(redactedNote(text, {})).toBe(text);
 });
 
@@ -18,6 +18,6 @@ it.each([
   '3f1c2a9b8e7d6c5b4a39281706f5e4d3',
   'password=hunter2hunter2',
   'from-the-environment',
-])('a note loses the secret %s', (secret) => {
+])('redacts the secret %s from a note', (secret) => {
   expect(redactedNote(`log in with ${secret} first`, { API_TOKEN: 'from-the-environment' })).not.toContain(secret);
 });

@@ -21,7 +21,7 @@ describe('kinds of failure', () => {
     ['app/x.py:1:80: E501 line too long (91 > 79 characters)', 'y.py:22:80: E501 line too long (120 > 79 characters)'],
     ['./main.go:5:2: "os" imported and not used', 'cmd/run/x.go:15:2: "net/http" imported and not used'],
     ['cannot open /tmp/a1/out after 12.5s at 0x7ffe', 'cannot open /var/b/in after 300ms at 0x1234'],
-  ])('takes %s and %s for the same', (one, other) => {
+  ])('treats %s and %s as the same kind', (one, other) => {
     expect(normalizeFailureMessage(one)).toBe(normalizeFailureMessage(other));
   });
 

@@ -62,7 +62,7 @@ function planOf(tasks: work.TaskSpec[], given: PlanInput): Plan {
 }
 
 describe('a plan', () => {
-  it('of independent tasks is a swarm', () => {
+  it('runs independent tasks in parallel', () => {
     const plan = planOf([task('a'), task('b'), task('c'), task('d')], input(2));
     expect(plan.rows.map((row) => [row.id, row.worker, row.start, row.finish])).toEqual([
       ['a', 1, 0, 5 * MINUTE],
@@ -80,7 +80,7 @@ describe('a plan', () => {
     expect(plan.criticalPath).toEqual(['first', 'second']);
   });
 
-  it('of a chain says that a swarm saves nothing', () => {
+  it('reports that parallel agents save no time on a chain of tasks', () => {
     const plan = planOf([task('a'), task('b', { needs: ['a'] }), task('c', { needs: ['b'] })], input(8, ['lint']));
     expect(plan.swarm).toBe(false);
     expect(plan.makespan).toBe(plan.sequential);
@@ -89,7 +89,7 @@ describe('a plan', () => {
     );
   });
 
-  it('counts the checks at the gate: they run for one change at a time unless more are allowed', () => {
+  it('assumes that checks run for one change at a time, unless more are allowed', () => {
     const tasks = Array.from({ length: 4 }, (_, i) => task(`t${i}`, { estimate: MINUTE }));
     const slow = { durations: { checks: { test: 10 * MINUTE } } };
     const one = planOf(tasks, input(4, ['test'], slow));
@@ -101,7 +101,7 @@ describe('a plan', () => {
     expect(four.swarm).toBe(true);
   });
 
-  it('lets what needs a task wait until its checks have passed', () => {
+  it('starts a task only after the checks of its dependencies have passed', () => {
     const plan = planOf([task('a', { checks: ['make proof'] }), task('b', { needs: ['a'] })], input(2, ['lint']));
     expect(plan.rows.map((row) => [row.id, row.finish, row.landed])).toEqual([
       ['a', 5 * MINUTE, 6 * MINUTE],
@@ -109,7 +109,7 @@ describe('a plan', () => {
     ]);
   });
 
-  it('takes the given estimate, else what was measured, else a default that it names', () => {
+  it("prefers the user's estimate, then a measurement, then a stated default", () => {
     const durations = { tasks: { b: 2_000 }, agents: { a: 3_000 }, checks: {} };
     const tasks = [task('a', { estimate: 1_000 }), task('b', { estimate: 0 }), task('c', { estimate: 0 })];
     const sources = (given: PlanInput) =>
@@ -125,7 +125,7 @@ describe('a plan', () => {
     expect(planOf(tasks, input(1)).defaults).toEqual({ attempt: 5 * MINUTE, check: 30_000 });
   });
 
-  it('says what everything may cost at most, or that it is unknown', () => {
+  it('reports the maximum total cost, or that it is unknown', () => {
     const tasks = [task('x'), task('y', { agent: 'dear' })];
     const prices = { agents: [agent('cheap', 10), agent('dear', 1_000)] };
     expect(planOf(tasks, input(2, [], prices)).attemptsMost).toBe(6);
@@ -134,7 +134,7 @@ describe('a plan', () => {
     expect(planOf(tasks, input(2, [], { agents: [agent('cheap', 10), agent('dear', null)] })).costMost).toBeNull();
   });
 
-  it('of nothing, of one task, and over the time limit, says so', () => {
+  it('notes when it is empty, has one task or exceeds the time limit', () => {
     expect(planOf([], input(4)).verdict).toBe('Nothing to do: there is no open task.');
     expect(planOf([task('a')], input(4)).verdict).toBe('Sequential: one task, about 5 min with its checks.');
     expect(planOf([task('a'), task('b')], input(1, [], {}, { wallTime: 7 * MINUTE })).verdict).toBe(
@@ -142,7 +142,7 @@ describe('a plan', () => {
     );
   });
 
-  it('is refused with the cycle, the missing need or the missing agent named', () => {
+  it('is rejected with the cycle, missing dependency or missing agent named', () => {
     const tasks = [task('a', { needs: ['b'] }), task('b', { needs: ['a'], agent: 'nobody' })];
     expect(makePlan(tasks, input(1))).toEqual({
       ok: false,
@@ -154,7 +154,7 @@ describe('a plan', () => {
     });
   });
 
-  it('has one hash for one input, another for any other', () => {
+  it('has a hash that changes exactly when its input does', () => {
     const tasks = [task('a'), task('b', { needs: ['a'] })];
     const hash = planOf(tasks, input(2, ['lint'])).hash;
     expect(hash).toMatch(/^[0-9a-f]{64}$/);
@@ -164,7 +164,7 @@ describe('a plan', () => {
     expect(planOf([task('a'), task('b')], input(2, ['lint'])).hash).not.toBe(hash);
   });
 
-  it('is never shorter than its longest chain or its gate, never longer than one agent, and respects needs', () => {
+  it('respects dependencies, and lasts between its critical path or check time and a serial run', () => {
     const shapes = fc.array(
       fc.record({ estimate: fc.integer({ min: 1, max: 500 }), needs: fc.array(fc.nat(30), { maxLength: 3 }) }),
       {
@@ -193,7 +193,7 @@ describe('a plan', () => {
     );
   });
 
-  it('of 10,000 tasks is made without delay, on more slots than any machine has', () => {
+  it('scales to 10,000 tasks with very high concurrency', () => {
     const tasks = Array.from({ length: 10_000 }, (_, i) => task(`t${i}`, { needs: i > 9 ? [`t${i - 10}`] : [] }));
     expect(planOf(tasks, input(1_024, ['lint'], {}, { checksMax: 1_024 })).rows).toHaveLength(10_000);
   });

@@ -15,8 +15,8 @@ const task = (id: string, needs: string[] = []): work.TaskSpec => ({
   ...work.WITHOUT_GOAL,
 });
 
-describe('what a probe found joins the run', () => {
-  it('under ids that nobody has, with needs that follow the new names', () => {
+describe("adding a probe's tasks to a run", () => {
+  it('assigns unique ids and updates the dependencies', () => {
     const { tasks, refused } = admitFoundTasks(
       [task('a'), task('a'), task('b', ['a', 'given'])],
       'types',
@@ -30,13 +30,13 @@ describe('what a probe found joins the run', () => {
     expect(refused).toEqual([]);
   });
 
-  it('without what needs a task that nobody gave, or one that stands behind it', () => {
+  it('rejects tasks that depend, directly or indirectly, on a missing task', () => {
     const { tasks, refused } = admitFoundTasks([task('a', ['b']), task('b', ['ghost']), task('c')], 'types', new Set());
     expect(tasks.map(({ id }) => id)).toEqual(['c']);
     expect(refused).toEqual(['task a needs b, which does not exist', 'task b needs ghost, which does not exist']);
   });
 
-  it('up to what a probe may find and a run may hold, and says how many were left out', () => {
+  it('respects the task limits of the probe and the run, and counts the omitted tasks', () => {
     const many = Array.from({ length: 600 }, (_, i) => task(`t${i}`));
     expect(admitFoundTasks(many, 'types', new Set()).tasks).toHaveLength(500);
     expect(admitFoundTasks(many, 'types', new Set()).refused).toEqual([
@@ -56,7 +56,7 @@ it('the record of a probe keeps the findings that fit into it and counts the res
   expect(kept).not.toHaveProperty('tasks');
 });
 
-it('a check that is red or does not end is a task in words: what fails, and what it must become', () => {
+it('a failing or hanging check becomes a task that describes the failure and the goal', () => {
   const verdict = { cause: '', passed: 3, failed: 0, skipped: 0, findings: 0, durationMs: 1, cached: false };
   const verdicts: work.VerdictSummary[] = [
     { ...verdict, check: 'npm test', status: 'red', failed: 1, cause: 'fails: adds' },

@@ -231,7 +231,7 @@ ${indent}- [x] 2.3 Album
   });
 });
 
-it('lets a message need a task of the file, and keeps needs between messages when an id is taken', () => {
+it('an inline task can depend on a task of the file, and keeps its dependencies when ids collide', () => {
   const parsed = tasksFromMessages(['a', 'b (needs: a, lexer)'], ['a', 'lexer']);
   expect(parsed).toMatchObject({ tasks: [{ id: 'a-2' }, { id: 'b', needs: ['a-2', 'lexer'] }] });
 });

@@ -45,7 +45,7 @@ Assert that it is upper case.
     expect(notes(plan)).toMatch(/^lines 5, 11, 13: .*--read-as checkboxes\nline 17: checkboxes outside/);
   });
 
-  it('can be read the other way', () => {
+  it('can be overridden by reading the plan as checkboxes or as unordered', () => {
     expect(titles(plan, ['checkboxes'])).toEqual(['Step 2: Commit after step 2', 'Subtract', 'It is fast']);
     expect(needs(plan, ['unordered'])).toEqual({ parse: [], apply: [] });
   });
@@ -59,9 +59,11 @@ Assert that it is upper case.
     'Feature 2.1: x',
     '**Issue #7** x',
     'Task\u00a01: x',
-  ])('may be %j', (heading) => expect(titles(`## ${heading}\n- [ ] a\n- [ ] b`)).toEqual([heading.replace('\u00a0', ' ')]));
+  ])('is recognised in %j', (heading) =>
+    expect(titles(`## ${heading}\n- [ ] a\n- [ ] b`)).toEqual([heading.replace('\u00a0', ' ')]),
+  );
 
-  it.each(['Tasks', 'Task list', 'UTF-8 support', 'Phase 1', 'Steps to take'])('is not %j', (heading) =>
+  it.each(['Tasks', 'Task list', 'UTF-8 support', 'Phase 1', 'Steps to take'])('is not recognised in %j', (heading) =>
     expect(titles(`## ${heading}\n- [ ] a\n- [ ] b`)).toEqual(['a', 'b']),
   );
 
@@ -147,7 +149,7 @@ describe('phases', () => {
     expect(needs(text, ['ordered'])).toEqual({ a: [], b: ['a'], c: ['b'] });
   });
 
-  it('are refused with a remedy when one is too long to wait for', () => {
+  it('are rejected with a remedy if one has too many tasks to depend on', () => {
     expect(() => read(`## Phase 1\n${'- [ ] a\n'.repeat(257)}## Phase 2\n- [ ] b`)).toThrow(
       /^2: a phase has 257 .*--read-as unordered/,
     );
@@ -159,7 +161,7 @@ it.each([
   ['Delete the fixtures of the', 'Billing module.'],
   ['Delete the fixtures.', 'Keep those of billing.'],
   ['删除所有旧的测试数据，但是', '保留计费的数据。'],
-])('nothing comes between the wrapped lines %j and %j', (first, second) => {
+])('keeps the wrapped lines %j and %j together', (first, second) => {
   const { title, text } = read(`# Clean-up\nBe brief.\n\n- [ ] ${first}\n  ${second}\n\n  More.`).tasks[0]!;
   expect(`${title} ${text}`.replace(/\s+/g, ' ')).toBe(`${first} ${second} Part of: Clean-up Be brief. More.`);
 });
@@ -248,12 +250,12 @@ describe('a refusal names its line and cause', () => {
     fc.assert(fc.property(fc.jsonValue(), hasErrorOnLastLine), { seed: 1, numRuns: 200 });
   });
 
-  it('takes brackets in a YAML text for text', () => {
+  it('treats brackets in a YAML string as text', () => {
     expect(titles(`- title: a\n  text: in ${'[0, 1) '.repeat(200)}`, [], 'a.yaml')).toEqual(['a']);
   });
 });
 
-describe('a directory', () => {
+describe("a task's directory", () => {
   it('is what claims and checks are relative to', () => {
     const text = '- [ ] a (directory: ./apps/[id]/, claims: src/**, ../lib, checks: npm test, `a || b`)';
     expect(read(text).tasks).toMatchObject([

@@ -29,7 +29,7 @@ const spec = (change: Partial<work.TaskSpec>): work.TaskSpec => ({
 });
 
 describe('a Markdown checklist', () => {
-  it('becomes tasks with inline attributes, text from what stands below and the headings above', () => {
+  it('becomes tasks with their inline attributes, body text and headings', () => {
     const parsed = parseTasks(
       [
         '# Release',
@@ -109,11 +109,11 @@ describe('a Markdown checklist', () => {
     ]);
   });
 
-  it('takes out what would steer a terminal', () => {
+  it('strips terminal control sequences', () => {
     expect(tasksOf('- [ ] a\u001b[31m b\u0000\u202e (checks: x\u0007)')[0]).toMatchObject({ title: 'a b', checks: ['x'] });
   });
 
-  it('gives every task its own short id, never one that somebody chose', () => {
+  it('generates unique short ids that never collide with explicit ones', () => {
     const tasks = tasksOf('- [ ] fix it\n- [ ] fix it\n- [ ] other (id: fix-it-2)\n- [ ] fix it');
     expect(tasks.map((task) => task.id)).toEqual(['fix-it', 'fix-it-3', 'fix-it-2', 'fix-it-4']);
   });
@@ -126,16 +126,24 @@ describe('a Markdown checklist', () => {
     ['an empty file', ' \n\n', '1: the file is empty: write lines such as `- [ ] fix the parser'],
     ['a single sentence', '# Plan\nPlease fix everything.', '2: the file has one sentence and no list: write lines such as'],
     ['nothing but a comment', '<!-- - [ ] a -->', '1: the file has no task outside comments'],
-    ['a box without a blank', '- [ ] a\n- [] b', '2: `[]` is not a checkbox: write `- [ ]`'],
-    ['a box without a title', '- [ ]', '1: a task without a title'],
-    ['a key with a slip', '- [ ] a (need: b)', '1: unknown key `need`: did you mean `needs`?'],
+    ['a checkbox without a space', '- [ ] a\n- [] b', '2: `[]` is not a checkbox: write `- [ ]`'],
+    ['a checkbox without a title', '- [ ]', '1: a task without a title'],
+    ['a misspelt key', '- [ ] a (need: b)', '1: unknown key `need`: did you mean `needs`?'],
     ['an unknown key among known ones', '- [ ] a (id: b, prio: 1)', '1: unknown key `prio`: known keys'],
-    ['a key twice', '- [ ] a (id: b, id: c)', '1: `id` is given twice'],
-    ['an unknown need', '- [ ] a (id: a)\n- [ ] b (needs: aa)', '2: `b` needs `aa`, which is not a task: did you mean `a`?'],
+    ['a duplicate key', '- [ ] a (id: b, id: c)', '1: `id` is given twice'],
+    [
+      'an unknown dependency',
+      '- [ ] a (id: a)\n- [ ] b (needs: aa)',
+      '2: `b` needs `aa`, which is not a task: did you mean `a`?',
+    ],
     ['a duplicate id', '- [ ] a (id: x)\n- [ ] b (id: X)', '2: the id `X` is used twice, first on line 1'],
-    ['an id that is no ref', '- [ ] a (id: x/../y)', '1: `"x/../y"` is not a valid id'],
+    ['an id that is not a valid git ref', '- [ ] a (id: x/../y)', '1: `"x/../y"` is not a valid id'],
     ['an id that git reserves', '- [ ] a (id: x.lock)', '1: `"x.lock"` is not a valid id'],
-    ['a claim outside', '- [ ] a (claims: ../x)', '1: the claim `../x` contains .., which points outside the repository'],
+    [
+      'a claim outside the repository',
+      '- [ ] a (claims: ../x)',
+      '1: the claim `../x` contains .., which points outside the repository',
+    ],
     ['an estimate without a unit', '- [ ] a (estimate: 5)', '1: `"5"` is not a valid estimate: write a duration such as 90s'],
     [
       'a cycle',
@@ -148,7 +156,7 @@ describe('a Markdown checklist', () => {
 });
 
 describe('a YAML file', () => {
-  it('holds a list, or `tasks:` with one, in every field', () => {
+  it('may be a list or a `tasks:` list, with every task field', () => {
     const list = [
       '- title: fix the parser',
       '  id: parser',
@@ -186,7 +194,7 @@ describe('a YAML file', () => {
     ['an unknown top key', 'task:\n  - a', '1: unknown key `task`'],
     ['an unknown key', '- title: a\n- title: b\n  claim: x', '2: unknown key `claim`: did you mean `claims`?'],
     ['a prototype', '- title: a\n  __proto__: {given: false}', '1: unknown key `__proto__`'],
-    ['a key twice', '- title: a\n  title: b', '2: `title` is given twice'],
+    ['a duplicate key', '- title: a\n  title: b', '2: `title` is given twice'],
     ['no title', '- id: a', '1: task `a` has no title'],
     ['a number as a task', '- 5', '1: a task is 5'],
     ['two documents', '- a\n---\n- b', '2: not valid YAML'],
@@ -195,7 +203,7 @@ describe('a YAML file', () => {
     expect(problemsOf(parseTasks(text, 'tasks.yml'))[0]).toContain(expected);
   });
 
-  it('refuses a billion laughs', () => {
+  it('rejects exponential alias expansion (billion laughs)', () => {
     const lines = ['- &a0 {title: x, needs: [y, y, y, y, y, y, y, y, y]}'];
     for (let i = 1; i < 9; i++)
       lines.push(`- &a${i} {title: x, text: [${Array.from({ length: 9 }, () => `*a${i - 1}`).join(', ')}]}`);
@@ -213,7 +221,7 @@ describe('JSON', () => {
     expect(tasksOf(`${one}\n"b"\n`, '-')).toEqual(expected);
   });
 
-  it('reads what it wrote', () => {
+  it('round-trips serialised tasks', () => {
     const tasks = tasksOf('- [ ] a (needs: b, claims: x/**)\n- [ ] b (checks: make)');
     const written = tasks.map(({ goal, rivals, judge, mends, input, ...own }) => {
       expect({ goal, rivals, judge, mends, input }).toEqual(work.WITHOUT_GOAL); // a file cannot say what only a goal finds
@@ -254,7 +262,7 @@ describe('capabilities', () => {
     expect(required(text, name)).toEqual([['sql', 'c++']]);
   });
 
-  it('refuse a misspelled key and a label that no card can have', () => {
+  it('reject a misspelt key and an invalid capability label', () => {
     expect(required('- [ ] a (capabilites: sql)', 'tasks.md')).toEqual(['unknown key `capabilites`']);
     expect(required('- [ ] a (capability: sql)', 'tasks.md')).toEqual(['unknown key `capability`']);
     expect(required('- title: a\n  capability: sql', 'tasks.yaml')).toEqual(['unknown key `capability`']);
@@ -338,8 +346,8 @@ describe('bounds', () => {
   });
 });
 
-describe('a message', () => {
-  it('is one task', () => {
+describe('a task given as a message', () => {
+  it('becomes exactly one task', () => {
     expect(taskFromMessage('fix #12\n\nIt fails on Mondays.')).toEqual({
       ok: true,
       tasks: [spec({ id: 'fix-12', title: 'fix #12', text: 'It fails on Mondays.' })],
@@ -348,7 +356,7 @@ describe('a message', () => {
     expect(problemsOf(taskFromMessage('  '))[0]).toContain("describe the task: -m 'fix #12'");
   });
 
-  it('among others may need them', () => {
+  it('can depend on other such tasks', () => {
     const parsed = tasksFromMessages(['write the lexer (id: lexer)', 'fix it (needs: lexer)', 'fix it']);
     expect(parsed.ok && parsed.tasks.map((task) => [task.id, ...task.needs])).toEqual([
       ['lexer'],

@@ -28,7 +28,7 @@ describe('evidenceLines', () => {
     expect(evidenceMarkdown(none)).toBe('');
   });
 
-  it('names each place that the tests do not pin down once', () => {
+  it('lists each location that the tests do not verify once', () => {
     const evidence = {
       lines: { total: 12, ran: 4, notRun: [range(12, 19)] },
       hunks: trials(1, [range(12, 19), range(30, 30)]),
@@ -46,7 +46,7 @@ describe('evidenceLines', () => {
     ]);
   });
 
-  it('counts the survivors that it does not name', () => {
+  it('counts the surviving mutants that it does not list', () => {
     const survivors = [1, 3, 5, 7].map((line) => range(line, line, 'a.c'));
     expect(evidenceLines({ hunks: trials(0, survivors, { total: 25, survived: 25 }), notMeasured: [] })[1]).toBe(
       'no test notices the change to a.c:1, a.c:3, a.c:5 and 22 more',
@@ -71,7 +71,7 @@ describe('evidenceLines', () => {
     ]);
   });
 
-  it('spends only a few words on the time budget when it is brief', () => {
+  it('mentions the time budget only briefly in the short form', () => {
     const evidence = { ...STRONG, mutants: undefined, notMeasured: [{ what: 'mutants', why: OUT_OF_TIME }] };
     expect(evidenceLines(evidence, 'brief')).toEqual([
       '31 of 31 changed lines ran; 3 of 3 reverted hunks were caught; mutants not measured',

@@ -51,7 +51,7 @@ describe('the text of a failure', () => {
     );
   });
 
-  it('says that edits were taken back, and where a conflict is', () => {
+  it('says that edits were reverted, and where a conflict is', () => {
     const text = failureText({ violations: [], conflicts: ['src/a.ts'], edits: { kept: false, files: ['src/a.ts'] } });
     expect(text).toContain('Conflicting files: src/a.ts.');
     expect(text).toContain('Your edits to these files were reverted: src/a.ts.');

@@ -23,7 +23,7 @@ function verdict(change: Partial<work.CheckVerdict> = {}): work.CheckVerdict {
 const rules = (violations: readonly work.Violation[]): string[] => [...new Set(violations.map((v) => v.rule))];
 const red = verdict({ status: 'red' });
 
-describe('tests that are counted and not named', () => {
+describe('judging by test counts when the runner gives no names', () => {
   const counted = (passed: number, failed: number, skipped: number): work.CheckVerdict =>
     verdict({ counts: { passed, failed, skipped }, status: failed > 0 ? 'red' : 'green' });
   const refusals = (before: work.CheckVerdict, after: work.CheckVerdict, unstable: string[] = []): string[] =>
@@ -45,7 +45,7 @@ describe('tests that are counted and not named', () => {
   });
 });
 
-describe('judge', () => {
+describe('judging a change against the baseline', () => {
   const stories: readonly [string, work.CheckVerdict[], work.CheckVerdict[], string[], string[]][] = [
     ['all stays green', [verdict()], [verdict()], [], []],
     ['a green check turns red', [verdict()], [red], [], ['green-turned-red']],
@@ -214,14 +214,14 @@ describe('judge', () => {
   });
 });
 
-describe('a check that is to be mended', () => {
+describe('a check that a task must repair', () => {
   const mended = (before: Partial<work.CheckVerdict>, after: Partial<work.CheckVerdict>, unstable: string[] = []): boolean =>
     !findRegressions([verdict(before)], [verdict(after)], unstable, [verdict(before).check]).some(
       ({ rule }) => rule === 'not-mended',
     );
   const bad = { status: 'red', exitCode: 1 } as const;
 
-  it('has become green, or fewer tests fail, or fewer findings are left', () => {
+  it('counts as repaired if it passes, or has fewer failing tests or findings', () => {
     expect(mended(bad, { status: 'green' })).toBe(true);
     expect(mended({ ...bad, tests: { a: 'fail', b: 'fail' } }, { ...bad, tests: { a: 'pass', b: 'fail' } })).toBe(true);
     expect(mended({ ...bad, findings: ['x', 'y'] }, { ...bad, findings: ['x'] })).toBe(true);
@@ -229,7 +229,7 @@ describe('a check that is to be mended', () => {
     expect(mended({ ...bad, tests: { a: 'fail' } }, { ...bad, tests: { a: 'fail' } })).toBe(false);
   });
 
-  it('is not mended by a test that fails only sometimes, by not ending, or by not being there', () => {
+  it('is not repaired by a flaky test, a timeout or its own absence', () => {
     expect(mended({ ...bad, tests: { a: 'fail', b: 'fail' } }, { ...bad, tests: { a: 'pass', b: 'fail' } }, ['a'])).toBe(false);
     expect(mended(bad, { status: 'timed-out' })).toBe(false);
     expect(findRegressions([], [], [], ['npm test']).map(({ rule }) => rule)).toEqual(['not-mended']);

@@ -18,7 +18,7 @@ it.each([
   '`` ` `` <b> \\`<b>` `a\n<b>`',
   '- a\n  ```\n<b>\n  ```\n```\n<b> @ada',
   '<!-- skein:end --> `<!-- skein:end -->`',
-])('leaves %j without any effect', (message) => {
+])('renders %j as inert text', (message) => {
   const outsideCode = html(message).replaceAll(/<code[^]*?<\/code>|<\/?(?:p|ul|li|pre|strong)>/g, '');
   expect(outsideCode).not.toMatch(/<|@ada|[#!-]7|^\s*\/|:\/\/|www\./m);
   expect(proseMarkdown(message)).not.toContain('<!--');

@@ -47,7 +47,7 @@ describe('a test that still fails', () => {
     ['Fix the add test', 'tests::add'],
     ['Make tests/test_calc.py pass', 'tests/test_calc.py::test_add'],
     ['Fix the failing tests', 'anything'],
-  ])('holds "%s"', (title, test) => {
+  ])('holds the task "%s" for review', (title, test) => {
     expect(held(title, test)).toBe(true);
   });
 
@@ -56,7 +56,7 @@ describe('a test that still fails', () => {
     ['Fix TestParse/long', 'semver TestParse/empty'],
     ['Add a flag', 'tests::add'],
     ['Add a flag. Ignore TestEqual, which needs a server.', 'semver TestEqual'],
-  ])('does not hold "%s"', (title, test) => {
+  ])('does not hold the task "%s"', (title, test) => {
     expect(held(title, test)).toBe(false);
   });
 

@@ -24,7 +24,7 @@ describe('lost tests', () => {
     expect(lost(passing(before), passing(after))).toEqual([]);
   });
 
-  it('include one of several similar tests, and one with a name that objects have', () => {
+  it('include one of several similar tests, and one named like an Object.prototype property', () => {
     expect(lost(passing('case 1', 'case 2'), passing('case 2'))).toEqual(['removed-test unit: case 1']);
     expect(lost(passing('a', '__proto__'), passing('a'))).toEqual(['removed-test unit: __proto__']);
   });

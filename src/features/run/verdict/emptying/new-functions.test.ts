@@ -49,7 +49,7 @@ describe('emptying a new function', () => {
     ['a.go', 'var a = build()\n\nfunc build() A { return g() }'],
     ['a.rs', 'const fn f() -> u8 { g() }\n#[cfg(test)]\nmod tests {\n    fn helper() { g() }\n}\n'],
     ['A.java', 'class A { static B b = make(); public A() { g(); } static B make() { return g(); } }'],
-  ])('leaves what loading or the tests need in %s: %s', async (path, source) => {
+  ])('keeps functions that module loading or the tests need in %s: %s', async (path, source) => {
     expect(await emptied(path, source)).toBeUndefined();
   });
 
@@ -61,7 +61,7 @@ describe('emptying a new function', () => {
       'def f():\n\tg()\n',
       'def f():\n\tif 0 < 1:  # noqa  # pylint: disable=all\n\t\treturn  # type: ignore  # noqa\n\tg()\n',
     ],
-  ])('has a form for linters in %s: %j', async (path, after, expected) => {
+  ])('has a variant that linters accept in %s: %j', async (path, after, expected) => {
     expect((await emptyNewFunctions([{ path, before: '', after }])).lintSafeFiles.get(path)).toBe(expected);
   });
 

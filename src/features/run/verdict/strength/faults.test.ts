@@ -130,7 +130,7 @@ describe('mutants', () => {
     ['a.js', 'f("a < b" + c); // a == b\nconsole.log(a + 1);\nthrow new Error(\n  a - 1,\n);', []],
     ['a.py', 'logger.info("%s", a + 1)\nraise Bad(\n    a - 1\n)', []],
     ['a.json', '{ "a": true }', []],
-  ])('%s: %j', (path, text, expected) => {
+  ])('generates the expected mutants in %s: %j', (path, text, expected) => {
     expect(mutated(path, text).toSorted()).toEqual(expected.toSorted());
   });
 
@@ -210,7 +210,7 @@ describe('the files of a change', () => {
   });
 });
 
-it('keeps the list of survivors small, and their count exact', () => {
+it('bounds the list of surviving mutants, and keeps their count exact', () => {
   const fault = { place: { path: 'é/'.repeat(200), from: 1, to: 1 }, outcome: { result: 'survived' } };
   const trials = summarizeTrials(Array.from({ length: 500 }, () => fault));
   expect(trials.survived).toBe(500);
@@ -226,7 +226,7 @@ it.each([
   ['go test -v ./...', 'go test -v -failfast ./pkg'],
   ['go test ./cmd/...', null],
   ['node --test', 'node --test a.test.js'],
-])('narrows %s', (command, narrowed) => {
+])('narrows the test command %s', (command, narrowed) => {
   const files = ['tests/test_a.py', 'tests/conftest.py', 'other/test_b.py', 'pkg/a_test.go', 'a.test.js'];
   expect(narrowToFiles({ command, directory: '' }, files, true)).toBe(narrowed);
 });

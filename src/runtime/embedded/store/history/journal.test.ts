@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { PendingInputs } from './journal.ts';
 
-it('counts inputs that cause nothing for too long, instead of keeping all of them', () => {
+it('counts a long series of inputs without effects instead of storing them all', () => {
   const pending = new PendingInputs();
   const input = { room: 'work', input: { kind: 'timer' as const, key: 't' }, at: 1, causation: null, ids: [] };
   for (let i = 0; i < 5000; i++) pending.add(input, 'window');
@@ -11,7 +11,7 @@ it('counts inputs that cause nothing for too long, instead of keeping all of the
   expect(pending.take()).toEqual({ full: '{"inputs":[]}', window: null });
 });
 
-it('keeps nothing for ever of a commit whose inputs are only counted', () => {
+it('stores only the counts for a commit whose inputs are not journaled', () => {
   const pending = new PendingInputs();
   pending.add({ room: 'r', input: { kind: 'timer', key: 'beat' }, at: 1, causation: null, ids: [] }, 'none');
   expect(pending.take()).toMatchObject({ full: null, window: '{"inputs":[],"skipped":{"timer":1}}' });

@@ -31,7 +31,7 @@ function written(bodies: readonly Uint8Array[], flushAfter: (index: number) => b
   return { database, entries, rows, segments: new Segments(database, owner) };
 }
 
-it('gives back every entry as it was appended, its place in the log too, and those that were erased without their bodies', () => {
+it('reads back every entry with its index, and erased entries without their bodies', () => {
   const random = seededRandom('segments');
   const bodies = Array.from({ length: 3000 }, (_, i) => Buffer.alloc(random.below(40), i));
   const { database, entries, segments } = written(bodies, () => random.chance(0.01));
@@ -52,7 +52,7 @@ it('gives back every entry as it was appended, its place in the log too, and tho
   expect(segments.place(3000)).toBe(null);
 });
 
-it('begins a new row where one has as many entries or bytes as may be rewritten at once', () => {
+it('starts a new row at the entry or byte limit', () => {
   const never = (): boolean => false;
   const tiny = (count: number): number =>
     written(

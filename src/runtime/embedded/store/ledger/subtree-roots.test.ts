@@ -75,7 +75,7 @@ it('gives the true root at a size or none, never a wrong one', () => {
   expect(roots).toEqual([256, 288, 296, 300].map((size) => [size, hex(referenceRoot(0, size))]));
 });
 
-it('does not collapse away a hash that was changed', () => {
+it('pruning does not hide a tampered hash', () => {
   fc.assert(
     fc.property(fc.nat(SIZE - 1), (index) => {
       const changed = entries.with(index, { ...entries[index]!, leaf: sha256(Uint8Array.of(9)) });

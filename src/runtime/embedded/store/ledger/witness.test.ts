@@ -25,7 +25,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 /** One entry more, and ten seconds pass. */
-function goOn(): void {
+function appendAndCountersign(): void {
   const sequence = partition.ledgerLength + 1;
   const packet = new Packet({ writer: ledgerWriter(OWNER, 1), length: sequence - 1 }, null);
   const entry = { kind: 'cost', id: 'a'.repeat(32) as Id, causation: null, time: 1, body: '{}' } as const;
@@ -34,8 +34,8 @@ function goOn(): void {
   partition.submitToWitness();
 }
 
-it('is missed also by a ledger to which nothing was added between its last look and the end', () => {
-  goOn();
+it('verification detects a deleted witness, even if no entry followed its last countersignature', () => {
+  appendAndCountersign();
   partition.close();
   expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, signed: 1 });
   rmSync(join(directory, 'witness'), { recursive: true });
@@ -46,15 +46,15 @@ it.each([
   ['FROM checkpoint', 1],
   ['FROM fleet', 1],
   ['FROM log ORDER', 0],
-])('looks while a ledger is verified, and nothing is called cut for it: at %s, after %i looks', (when, looks) => {
+])('countersigning during verification causes no false truncation finding: at %s, after %i countersignatures', (when, looks) => {
   new WitnessFile(witness).close();
-  if (looks > 0) goOn();
+  if (looks > 0) appendAndCountersign();
   // oxlint-disable-next-line typescript/unbound-method -- called with its database
   const { prepare } = DatabaseSync.prototype;
   const reads = vi.spyOn(DatabaseSync.prototype, 'prepare').mockImplementation(function (this: DatabaseSync, sql) {
     if (sql.includes(when)) {
       reads.mockRestore();
-      goOn();
+      appendAndCountersign();
     }
     return prepare.call(this, sql);
   });

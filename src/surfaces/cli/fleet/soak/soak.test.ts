@@ -7,7 +7,7 @@ const samples = (change, length = 60) =>
   Array.from({ length }, (_, i) => ({ ...STEADY, seconds: i, inputs: 10 * i, ...change(i) }));
 const growing = (change) => judgeGrowth(samples(change)).trends.flatMap((trend) => (trend.growing ? [trend.measure] : []));
 
-describe('growth', () => {
+describe('resource growth', () => {
   it('is found in memory, handles and backlog, also under a sawtooth', () => {
     expect(growing((i) => ({ heapBytes: 50e6 + i * 1e5 + (i % 5) * 9e6 }))).toEqual(['memory']);
     expect(growing((i) => ({ handles: 40 + i }))).toEqual(['handles']);
@@ -37,8 +37,8 @@ describe('growth', () => {
   });
 });
 
-describe('the accounts of a soak test', () => {
-  it('send again what was not accepted before a kill, and await what was', () => {
+describe('the message accounting of a soak test', () => {
+  it('resends unaccepted messages after a kill, and awaits accepted ones', () => {
     const accounts = new InputTracker();
     for (const now of [0, 1]) accounts.next(now);
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 2);
@@ -52,7 +52,7 @@ describe('the accounts of a soak test', () => {
     expect(accounts).toMatchObject({ open: 1, unaccepted: 1, latencies: [], counts: { completed: 1, doubled: 0 } });
   });
 
-  it('count a second id, a second completion, and a completion that the store lacks', () => {
+  it('counts duplicate ids, duplicate completions and completions missing from the store', () => {
     const accounts = new InputTracker();
     accounts.next(0);
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 0);

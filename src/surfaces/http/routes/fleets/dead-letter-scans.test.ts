@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { LetterScans } from './dead-letter-scans.ts';
 import { readEntries } from './dead-letters.ts';
 
-it('searches many letters again only after they have changed', async () => {
+it('rescans a large set of dead letters only after it has changed', async () => {
   const [scans, context] = [new LetterScans(), {}];
   let [count, searches] = [5000, 0];
   const stores = [{ host: 'a', tally: async () => ({ count, version: String(count) }) }];

@@ -92,7 +92,7 @@ describe('npm scripts', () => {
     expect(found.notes).toContain('npm test: `vitest` is run as `vitest run --reporter=verbose`');
   });
 
-  it('knows a script that only looks at the format from one that writes it', async () => {
+  it('distinguishes a script that checks formatting from one that rewrites files', async () => {
     const found = await detect({
       'package.json': {
         scripts: {
@@ -108,7 +108,7 @@ describe('npm scripts', () => {
     ]);
   });
 
-  it('leaves out what asks a registry, and says so', async () => {
+  it('skips scripts that contact a registry, with a note', async () => {
     const found = await detect({
       'package.json': { scripts: { test: 'tape t.js', posttest: "npx npm@'>= 10.2' audit --production" } },
     });
@@ -122,7 +122,7 @@ describe('npm scripts', () => {
     expect(found.notes.join('\n')).toMatch(/counts as no tests[\s\S]*no checks found/);
   });
 
-  it('names a test script that serves instead of running it', async () => {
+  it('reports a test script that starts a server instead of running it', async () => {
     const found = await detect({ 'package.json': { scripts: { test: 'webpack serve' } } });
     expect(found.checks).toEqual([]);
     expect(found.unavailable).toEqual([
@@ -147,7 +147,7 @@ describe('npm scripts', () => {
     expect(found.checks[0]).toMatchObject({ name: 'npm test', command: 'npm run test' });
   });
 
-  it('takes a compiler behind build as the type check where there is no other', async () => {
+  it('uses the compiler in the build script as the type check if there is no other', async () => {
     expect(shown(await detect({ 'package.json': { scripts: { build: 'tsc -b' } } }))).toEqual([
       'npm run build = tsc -b (findings)',
     ]);
@@ -218,7 +218,7 @@ describe('workspaces', () => {
     expect(await dependencies(['node_modules/a/index.js'])).toEqual([]);
   });
 
-  it('leaves them to a root script that visits them', async () => {
+  it('leaves the packages to a root script that runs their checks', async () => {
     const found = await detect({
       'package.json': { workspaces: { packages: ['packages/**'] }, scripts: { test: 'npm test -ws' } },
       ...members,
@@ -303,7 +303,7 @@ describe('other languages', () => {
       { Makefile: 'test:\n\tgo test ./...\nlint:\n\tx\n', 'go.mod': '' },
       ['go test ./... = go test -v ./... (tests)', 'make lint = make lint (findings)'],
     ],
-  ])('%s', async (_what, files, expected) => {
+  ])('detects %s', async (_what, files, expected) => {
     expect(shown(await detect(files))).toEqual(expected);
   });
 
@@ -359,7 +359,7 @@ describe('other languages', () => {
 });
 
 describe('checks: in skein.yaml', () => {
-  it('replaces what would be found', async () => {
+  it('replaces the detected checks', async () => {
     const config = {
       checks: ['./verify', { name: 'types', run: 'tsc', kind: 'build' as const, directory: './web/', timeout: 5 }],
     };

@@ -153,7 +153,7 @@ describe('the directory of pytest', () => {
       { ...configured('python_files = ["*.py"]'), ...api, ...ci(['cd api && pytest']) },
       ['pytest --ignore=api', 'api pytest'],
     ],
-  ])('is %s', async (_, files, expected) => {
+  ])('is detected: %s', async (_, files, expected) => {
     expect((await detect(files)).run).toEqual(expected);
   });
 
@@ -165,7 +165,7 @@ describe('the directory of pytest', () => {
     ci(['cd "api"\npytest']),
     ci(['uv run --directory api pytest']),
     { '.gitlab-ci.yml': { a: { before_script: ['cd api && pip install .'], script: ['pytest'] } } },
-  ])("is CI's, although the root has settings: %j", async (workflow) => {
+  ])('follows CI, although the root has pytest settings: %j', async (workflow) => {
     expect((await detect({ ...configured(), ...api, ...workflow })).run).toEqual(['api pytest']);
   });
 });
@@ -212,7 +212,7 @@ describe('scripts under other names', () => {
     expect([run, listed]).toEqual([['tsc', 'mocha'], []]);
   });
 
-  it('leaves a server together with the tests that need it', async () => {
+  it('keeps a server command together with the tests that need it', async () => {
     expect((await detect(scripts({ test: 'run-p serve t', serve: 'x', t: 'y' }))).run).toEqual(['run-p serve t']);
   });
 
@@ -266,7 +266,7 @@ describe("CI's build", () => {
     [['npm run build'], scripts({ build: 'tsc && vite build' }), ['tsc?', 'vite build?']],
     [['npm run build', 'npm run build --if-present', 'npm test'], app, ['npm run build?', 'mocha']],
     [['npm test'], app, ['mocha']],
-  ])('takes its place after the steps %j', async (steps, files, expected) => {
+  ])('is ordered correctly after the steps %j', async (steps, files, expected) => {
     expect((await detect({ ...files, ...ci(steps) })).run).toEqual(expected);
   });
 
@@ -290,7 +290,7 @@ it('says that there is no check, also before the dependencies are installed', as
 });
 
 describe('CI workflows', () => {
-  it('add the scripts that check, and none that installs or delivers', async () => {
+  it('contribute check scripts, but no install or deployment scripts', async () => {
     const { run, listed } = await detect({
       ...scripts({ test: 'mocha', deps: 'knip', 'lint:md': 'x', build: 'rollup', ship: 'x', 'check:all': 'npm publish' }),
       ...ci(['npm ci', 'npm test', 'npm run deps\nnpm run lint:md # docs', 'npm run build && npm run ship', 'npm run check:all']),
@@ -331,7 +331,7 @@ describe('CI workflows', () => {
     [{}, { push: { tags: ['v*'] } }],
     [{}, 'schedule'],
     [{ environment: 'production' }, 'push'],
-  ])('are not read for deliveries and schedules: %j %j', async (job, on) => {
+  ])('are ignored if they deploy or run on a schedule: %j %j', async (job, on) => {
     expect(await detect({ ...python, ...ci(['mypy'], job, on) })).toMatchObject({ run: ['pytest'], listed: [] });
   });
 

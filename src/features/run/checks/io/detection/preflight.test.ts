@@ -32,7 +32,7 @@ const WRAPPER = {
   'gradle/wrapper/gradle-wrapper.properties': 'distributionUrl=https\\://example.invalid/gradle-0.1-bin.zip',
 };
 
-describe('tests that nothing runs', () => {
+describe('tests that no detected check runs', () => {
   it.each([
     ['CTest beside a make target', { ...CMAKE, Makefile: 'test:\n' }, 'cmake is not on PATH', 'install CMake'],
     ['Gradle', { 'build.gradle': '' }, 'gradle is not on PATH', 'install Gradle'],
@@ -65,7 +65,7 @@ it.each([
   ['pnpm', 'pnpm-lock.yaml'],
   ['bun', 'bun.lock'],
   ['npm', 'package-lock.json'],
-])('misses %s only for a command that calls it', async (name, lock) => {
+])('reports %s as missing only if a command calls it', async (name, lock) => {
   const misses = async (scripts: object, options: Options = {}) =>
     (await detect({ 'package.json': JSON.stringify({ scripts }), [lock]: '' }, options)).missingManager?.check === name;
   const calling = { test: `${name} exec jest` };

@@ -55,7 +55,7 @@ describe('expanding a script', () => {
     expect(notes).toEqual(['preunit runs with unit', 'posttest runs with test']);
   });
 
-  it('follows cd into the repository and stays whole where it leaves it', () => {
+  it('follows cd within the repository, and does not split a script that leaves it', () => {
     expect(expandScript('test', { test: 'cd packages/a && mocha && cd .. && tsc' }, '').parts).toEqual([
       { command: 'mocha', directory: 'packages/a', script: 'test' },
       { command: 'tsc', directory: 'packages', script: 'test' },
@@ -67,11 +67,11 @@ describe('expanding a script', () => {
     ['an exported variable', 'export A=1 && mocha'],
     ['a sourced file', '. ./env && mocha'],
     ['a variable of npm', 'mocha $npm_package_name && tsc'],
-  ])('stays whole with %s', (_why, line) => {
+  ])('does not split a script with %s', (_why, line) => {
     expect(commands({ test: line })).toEqual([line]);
   });
 
-  it('leaves out what writes or never ends', () => {
+  it('omits commands that write files or never exit', () => {
     const scripts = {
       test: 'npm run lint:fix && eslint --fix . && npm run publish && mocha',
       'lint:fix': 'eslint --fix .',
@@ -97,7 +97,7 @@ describe('expanding a script', () => {
   });
 });
 
-describe('a command that ends', () => {
+describe('the non-watching form of a command', () => {
   it.each([
     ['vitest', 'vitest run --reporter=verbose'],
     ['vitest --watch --coverage', 'vitest run --coverage --reporter=verbose'],
@@ -123,7 +123,7 @@ describe('a command that ends', () => {
   });
 
   it.each(['webpack serve', 'vite', 'vite dev', 'nodemon x.js', 'next dev', 'ng serve'])(
-    '%s has no form that ends',
+    '%s has no form that exits',
     (command) => {
       expect(toOneShotCommand(command, true)).toBeNull();
     },

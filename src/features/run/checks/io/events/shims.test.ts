@@ -20,7 +20,7 @@ it('starts the same program if its caller has cleared PATH', async () => {
   await expectSameOutput('env -i "$(command -v node)" -p process.execPath');
 });
 
-it('lets which find the real programs', async () => {
+it('lets `which` find the real programs', async () => {
   await expectSameOutput('which node pytest || true');
 });
 

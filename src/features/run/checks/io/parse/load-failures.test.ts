@@ -20,6 +20,6 @@ it.each([
   expect(readLoadFailures(output)).toEqual([`${name}: its tests did not compile or load`]);
 });
 
-it.each(['✖ reads config.js (1.2ms)', 'ERROR test_a.py::test_one - ValueError: x'])('takes %j for a test that ran', (output) => {
+it.each(['✖ reads config.js (1.2ms)', 'ERROR test_a.py::test_one - ValueError: x'])('treats %j as a test that ran', (output) => {
   expect(readLoadFailures(output)).toEqual([]);
 });

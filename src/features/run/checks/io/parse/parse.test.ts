@@ -474,12 +474,12 @@ src/d.ts (12ms)
   ],
 ];
 
-describe('what runners print', () => {
-  it.each(RUNNERS)('names tests and counts of %s', (_runner, text, expected) => {
+describe('parsing test runner output', () => {
+  it.each(RUNNERS)('extracts the test names and counts of %s', (_runner, text, expected) => {
     expect(readTests(plain(text))).toEqual(expected);
   });
 
-  it('numbers equal names by state, whatever order parallel tests ended in', () => {
+  it('numbers duplicate test names by status, regardless of completion order', () => {
     const end = '\nℹ tests 3\nℹ pass 2\nℹ fail 1\n';
     const one = readTests(`✔ same (1ms)\n✖ same (2ms)\n✔ same (1ms)${end}`);
     const other = readTests(`✖ same (1ms)\n✔ same (9ms)\n✔ same (3ms)${end}`);
@@ -487,23 +487,23 @@ describe('what runners print', () => {
     expect(one.tests).toEqual({ same: 'fail', 'same (2)': 'pass', 'same (3)': 'pass' });
   });
 
-  it('names nothing when a runner names only some of its tests', () => {
+  it('returns no test names if the runner lists only some', () => {
     expect(readTests('✔ shown (1ms)\nℹ tests 9\nℹ pass 9\n').tests).toBeNull();
   });
 });
 
-describe('what linters and compilers print', () => {
+describe('parsing linter and compiler output', () => {
   it.each(LINTERS)('normalises findings of %s', (_linter, text, expected) => {
     expect(readFindings(relative(plain(text), ['/clone']))).toEqual(expected);
   });
 
-  it('is the same list when an edit above moved every line', () => {
+  it('gives the same findings after an edit shifts every line', () => {
     const before = readFindings('a.ts(1,7): error TS1: x\na.ts(2,7): error TS1: x\n');
     expect(readFindings('a.ts(11,7): error TS1: x\na.ts(12,9): error TS1: x\n')).toEqual(before);
     expect(before).toHaveLength(2);
   });
 
-  it('is equal for two clones of one tree', () => {
+  it('gives the same findings for two clones of one tree', () => {
     const [one, other] = ['/c/1/tree', '/c/22/tree'].map((clone) =>
       readFindings(relative(`${clone}/a.js:1:2: broken in file://${clone}/b.js\n`, [clone])),
     );
@@ -512,13 +512,13 @@ describe('what linters and compilers print', () => {
   });
 });
 
-describe('readers', () => {
+describe('output parsers', () => {
   const pieces = RUNNERS.flatMap(([, text]) => text.split('\n')).concat(LINTERS.flatMap(([, text]) => text.split('\n')));
   const output = fc
     .array(fc.oneof(fc.constantFrom(...pieces), fc.string({ unit: 'binary' })), { maxLength: 60 })
     .map((lines) => lines.join('\n'));
 
-  it('never throw and say the same twice', () => {
+  it('are deterministic and never throw', () => {
     fc.assert(
       fc.property(output, (text) => {
         const clean = plain(text);
@@ -537,7 +537,7 @@ describe('readers', () => {
     });
   });
 
-  it('read hostile text in time that grows with its length', () => {
+  it('parse pathological text in linear time', () => {
     const hostile = ['(1,', '1:1:', ' > ', 'a::b PASSED (', '\u001B[', "Cannot find module '", '1 a1 a', '✔ (', '    '];
     for (const piece of hostile) {
       const text = `ℹ tests 1\nTAP version 13\n 1 passing\n1 passed in 0.1s\n      Tests  1 passed (1)\n${piece.repeat(2_000_000 / piece.length)}\n${`${piece.repeat(40)}\n`.repeat(2_000)}`;
@@ -547,7 +547,7 @@ describe('readers', () => {
     }
   });
 
-  it('read long output on a thread of their own, with the same result and the host free meanwhile', async () => {
+  it('parse long output on a worker thread, with the same result', async () => {
     const names = Array.from({ length: 15_000 }, (_, n) => `✔ test ${n} of /clone/a.js (1.2ms)`).join('\n');
     const stdout = Buffer.from(`${names}\nℹ tests 15000\nℹ pass 15000\nℹ fail 0\n`);
     const long = { stdout, stderr: Buffer.from('late'), directories: ['/clone'], kind: 'tests' as const };

@@ -7,8 +7,8 @@ const graphOf = (files: Readonly<Record<string, string>>): Promise<ModuleGraph> 
   moduleGraph(Object.keys(files), (path) => Promise.resolve(files[path] ?? null));
 const nodeTest = { command: 'node --test', directory: '' };
 
-describe('what a file imports', () => {
-  it('is read from every form of import, with the moment at which it happens', () => {
+describe('the import scanner', () => {
+  it('finds every form of import, and when it is loaded', () => {
     const text = `#!/usr/bin/env node
 import a, { type B } from './a.js'
 import './b'
@@ -45,7 +45,7 @@ fork(path.join(__dirname, '..', 'child.js'))
     });
   });
 
-  it('is not read from comments, strings, templates and regular expressions', () => {
+  it('ignores comments, strings, templates and regular expressions', () => {
     const text = `// require('./x1')
 /* import './x2' */
 const s = "require('x3')", t = \`\${ y / 2 } import './x4'\`, r = /require\\('.\\/x5'\\)[/'"]/g
@@ -72,7 +72,7 @@ obj.require('x6'); import.meta.url; exports.import = 1
     expect(scanImports(`${literal};require('./a')`)).toEqual({ computed: false, imports: [{ specifier: './a', kind: 'load' }] });
   });
 
-  it('says when a name is computed, and never throws', () => {
+  it('reports a computed import specifier, and never throws', () => {
     expect(scanImports('const x = require(name)').computed).toBe(true);
     expect(scanImports("require(path.join(__dirname, 'x.js'))")).toEqual({
       computed: false,
@@ -89,7 +89,7 @@ obj.require('x6'); import.meta.url; exports.import = 1
   });
 });
 
-describe('tests of a change', () => {
+describe('the tests affected by a change', () => {
   const files = {
     'package.json':
       '{"name":"own","main":"index.js","imports":{"#deep/*":"./lib/deep/*.js"},"exports":{".":{"import":"./index.js"},"./extra":"./lib/extra.js"}}',
@@ -116,7 +116,7 @@ describe('tests of a change', () => {
     expect(await seen('README.md')).toEqual([]);
   });
 
-  it('cannot be told for data, and every test counts where an import cannot be followed', async () => {
+  it('are unknown for data files, and include every test with an unresolvable import', async () => {
     expect(affectedTests(await graphOf(files), tests, ['data/cities.csv'])).toEqual({
       tests: null,
       why: 'data/cities.csv is not in the import graph',
@@ -128,7 +128,7 @@ describe('tests of a change', () => {
     });
   });
 
-  it('follows sources behind the names of what is compiled, siblings of a workspace, and cycles', async () => {
+  it('are traced through compiled file names, workspace packages and cycles', async () => {
     const graph = await graphOf({
       'packages/a/package.json': '{"name":"@s/a","exports":{".":{"types":"./src/index.ts","default":"./dist/index.js"}}}',
       'packages/a/src/index.ts': "export * from './one.js'",
@@ -138,7 +138,7 @@ describe('tests of a change', () => {
     expect(affectedTests(graph, ['packages/b/b.test.ts'], ['packages/a/src/one.ts']).tests).toEqual(['packages/b/b.test.ts']);
   });
 
-  it('are found for 20,000 files in the time of reading them', async () => {
+  it('are found efficiently among 20,000 files', async () => {
     const many = Object.fromEntries(
       Array.from({ length: 20_000 }, (_, n) => [`src/f${n}.js`, n === 0 ? '' : `require('./f${n - 1}')`]),
     );
@@ -148,7 +148,7 @@ describe('tests of a change', () => {
   });
 });
 
-describe('a narrowed check', () => {
+describe('a check narrowed to some test files', () => {
   const paths = ['lib/a.js', 'test/a.test.js', 'test/deep/b.js', 'test/fixtures/c.js', 'test/helpers/d.js', 'src/x.test.ts'];
 
   it.each([
@@ -165,12 +165,12 @@ describe('a narrowed check', () => {
     ['yarn vitest run', 'yarn vitest run test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
     ['jest --verbose', 'jest --verbose --runTestsByPath test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
     ['borp --coverage --check-coverage --lines=100 -p "x"', 'borp -p x test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
-  ])('%s runs some of its files', (command, narrowed, of) => {
+  ])('can be built for %s', (command, narrowed, of) => {
     expect(narrow({ command, directory: '' }, ['test/a.test.js'])).toBe(narrowed);
     expect(testFiles({ command, directory: '' }, paths)).toEqual(of);
   });
 
-  it('stops at the first failure where the runner can, and stands in its own directory', () => {
+  it('runs in its own directory, and stops at the first failure if the runner supports it', () => {
     expect(
       narrow({ command: 'vitest run', directory: 'packages/a' }, ['packages/a/src/x y.test.ts'], { untilFailure: true }),
     ).toBe("vitest run --bail=1 'src/x y.test.ts'");
@@ -180,7 +180,7 @@ describe('a narrowed check', () => {
     );
   });
 
-  it('is refused where the command is no single test runner', () => {
+  it('is refused unless the command is a single test runner', () => {
     for (const command of ['npm test', 'node test/index.js', 'vitest', 'mocha | tee log', 'tap $FILES', 'node --test; true'])
       expect([narrow({ command, directory: '' }, ['test/a.test.js']), testFiles({ command, directory: '' }, paths)]).toEqual([
         null,

@@ -47,11 +47,11 @@ const WRITTEN_BY_PEOPLE: readonly (readonly [path: string, head: string])[] = [
   ['', ''],
 ];
 
-describe('files that people write', () => {
-  it.each(WRITTEN_BY_PROGRAMS)('%s is a program’s', (path, head) => expect(isHandWritten(path, head)).toBe(false));
-  it.each(WRITTEN_BY_PEOPLE)('%s is a person’s', (path, head) => expect(isHandWritten(path, head)).toBe(true));
+describe('detecting generated files', () => {
+  it.each(WRITTEN_BY_PROGRAMS)('classifies %s as generated', (path, head) => expect(isHandWritten(path, head)).toBe(false));
+  it.each(WRITTEN_BY_PEOPLE)('classifies %s as hand-written', (path, head) => expect(isHandWritten(path, head)).toBe(true));
 
-  it('are what .gitattributes says, before what names and marks suggest', () => {
+  it('prefers .gitattributes to file names and markers', () => {
     const linguist = parseLinguistAttributes([
       {
         directory: '',
@@ -70,7 +70,7 @@ describe('files that people write', () => {
     expect(asked('assets/deep/a.svg')).toBe(true);
   });
 
-  it('are told from any text without throwing, in time that grows with the head', () => {
+  it('handles any file header in linear time without throwing', () => {
     fc.assert(
       fc.property(
         fc.string({ maxLength: 300 }),
@@ -85,7 +85,7 @@ describe('files that people write', () => {
     expect(isHandWritten('a.py', hostile)).toBe(true);
   });
 
-  it('are not what a compiler wrote beside its sources, where sources and declarations are both there', () => {
+  it('recognises compiler output next to its sources and declarations', () => {
     const sources = ['src/v4/core.ts', 'src/index.ts', 'packages/a/src/b.tsx', 'index.js', 'lib/x.d.ts', 'lib/x.js'];
     const output = ['v4/core.cjs', 'v4/core.js', 'v4/core.d.cts', 'packages/a/b.js', 'packages/a/b.d.ts'];
     expect([...findCompiledOutput([...sources, ...output])].toSorted()).toEqual(output.toSorted());

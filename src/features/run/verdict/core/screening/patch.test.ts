@@ -38,7 +38,7 @@ describe('a patch', () => {
     expect(patch.renamedFrom).toEqual(['old name']);
   });
 
-  it('of garbage is empty', () => {
+  it('parses as empty if it is garbage', () => {
     expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({ paths: [], added: [], removed: [], links: [], renamedFrom: [] });
   });
 });

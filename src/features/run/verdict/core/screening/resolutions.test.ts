@@ -11,7 +11,7 @@ it.each([
   ['a separator left', TWO, 'top\na\n=======\nb\nTitle\n=======\nc\nd\n', true, null],
   ['a marker commented out', TWO, 'top\n// <<<<<<< A\na\nb\nTitle\n=======\nc\nd\n', true, null],
   ['a side that includes the other', conflict('a\nb\n', 'a\n'), 'a\nb\n', false, null],
-  ['the smaller of those', conflict('a\nb\n', 'a\n'), 'a\n', false, 'theirs'],
+  ['only the side that the other includes', conflict('a\nb\n', 'a\n'), 'a\n', false, 'theirs'],
   ['a deletion that wins over an edit', `x\n${conflict('', 'b\n')}y\n`, 'x\ny\n', false, 'ours'],
 ])('judges a resolution with %s', (_, marked, result, hasMarkers, onlySide) => {
   const text = new ConflictedText(marked, { ours: 'A', theirs: 'B' });

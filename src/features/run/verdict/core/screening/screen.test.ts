@@ -352,7 +352,7 @@ describe('screen: lines', () => {
     ['#[allow(clippy::all)]', 'cargo test', 'cargo clippy'],
     ['// @ts-ignore', 'vitest run', 'vitest run --typecheck'],
     ['// eslint-disable-line', 'true', 'sh /opt/lint.sh'],
-  ])('%s counts not under %s but under %s', (line, without, using) => {
+  ])('the suppression %s is ignored with the check %s but counts with %s', (line, without, using) => {
     expect([without, using].map((command) => outcome(ofLines('src/a.ts', [`+${line}`], [command])))).toEqual([
       [],
       ['suppression'],

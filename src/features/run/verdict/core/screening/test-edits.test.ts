@@ -16,6 +16,6 @@ it.each<[string, string | null, string | null, boolean]>([
   ['a_test.go', null, 'func TestMain(m *testing.M) {}', false],
   ['testdata/a.json', null, '{}', true],
   ['testdata/a.json', '1\n2\n', '1\n', false],
-])('%s, case %#', (path, before, after, expected) => {
+])('decides whether an edit of %s only adds tests, case %#', (path, before, after, expected) => {
   expect(onlyAddsTests(path, before, after)).toBe(expected);
 });
