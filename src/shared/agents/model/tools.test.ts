@@ -107,7 +107,10 @@ describe('search', () => {
 it('check reports every failing check', async () => {
   const checks = ['lint', 'types', 'test'].map((command) => ({ command, directory: '' }));
   const { tools } = withFile('', { checks, runCommand: async ({ command }) => ({ ok: command === 'types', text: 'output' }) });
-  expect(await tools.check.run({})).toEqual({ ok: false, text: 'lint failed:\noutput\n\ntest failed:\noutput' });
+  expect(await tools.check.run({})).toEqual({
+    ok: false,
+    text: 'lint failed:\noutput\n\ntest failed:\noutput\n\nThe other listed checks pass.',
+  });
 });
 
 it('check says how many checks it did not run', async () => {

@@ -195,7 +195,9 @@ function commandTools({ root, checks, checksOmitted = 0, runCommand, hasShell }:
 
     const passed = checksOmitted === 0 ? 'all of them pass' : `the listed checks pass; ${checksOmitted} more were not run`;
     if (failures.length === 0) return success(passed);
-    return failure(failures.map((output) => limit(output, charsMax / failures.length).text).join('\n\n'));
+    const reports = failures.map((output) => limit(output, charsMax / failures.length).text);
+    if (failures.length < checks.length) reports.push('The other listed checks pass.');
+    return failure(reports.join('\n\n'));
   });
   const shell = defineTool(
     `Runs a command with sh in the repository root, without network. It is stopped after ${SHELL_SECONDS} seconds by default.`,
